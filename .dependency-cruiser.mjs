@@ -23,24 +23,24 @@ const orders = {
   'apps/console/src/pages':
     'login objects backups replication instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
-  'apps/incusd/src': `config access member http events operations warnings files volumes web-pages networks storage buckets drivers images
+  'apps/incusd/src': `config access member http events operations warnings files web-pages networks storage buckets drivers images
     instances profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
     healing health support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
   'apps/incusd/src/apply': 'core kinds',
   'apps/incusd/src/backup-repositories': 'core jobs restoring server making upkeep',
-  'apps/incusd/src/buckets': 'protocol objects core s3 backups',
+  'apps/incusd/src/buckets': 'protocol objects core s3 exports',
   'apps/incusd/src/health': 'facts checks',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
   'apps/incusd/src/identity': 'groups oidc openfga tokens browser',
   'apps/incusd/src/instances': `core oci id-maps devices admission spec placement guest health-checks listing ports intents lifecycle update
-    create rebuild backups snapshots migration startup recover logs access console exec files metadata nbd moments nvram debug publish`,
+    create rebuild exports snapshots migration startup recover logs access console exec files metadata nbd moments nvram debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations reconcile ovn address-sets acls forwards load-balancers peers
     nics leases dns zones bgp listing lifecycle`,
   'apps/incusd/src/replication': 'core sending holding receiving moving',
-  'apps/incusd/src/storage': 'volume-files volume-snapshots volume-backups volume-migration dependents',
-  'apps/incusd/src/volumes': 'snapshots backups migration',
+  'apps/incusd/src/storage': `core snapshots migration exports pools custom-volumes daemon-storage volume-files volume-snapshots
+    volume-exports volume-copies volume-migration volume-listing dependents instance-volumes`,
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
   'apps/incusd/src/instances/migration': 'live refresh server copy move',
   'libs/api/src': 'values filter host access images instances networks devices projects storage cluster server',
@@ -48,7 +48,7 @@ const orders = {
   'libs/cluster/src': 'ports raft runtime etcd memory',
   'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
   'libs/drivers/src': 'host disk documents acme restic sftp ovsdb network image storage instance',
-  'libs/drivers/src/host': 'resources devices',
+  'libs/drivers/src/host': 'files programs usage network resources sockets disks kernel checks devices',
   'libs/drivers/src/image': 'archive disks template packing foreign oci backup',
   'libs/drivers/src/instance': 'spec capabilities uefi lease nics proxies lxc qemu fake',
   'libs/drivers/src/instance/qemu':

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { connectToSocket } from '@incus/drivers/host/unix-connection.js';
+import { connectToSocket } from '@incus/drivers/host/sockets/unix-connection.js';
 import { SOCKETS } from '@incus/drivers/instance/qemu/command-line/qemu-config.js';
 import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { findRestic } from '@incus/drivers/restic/restic-program.js';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@incus/client/index.js';
-import { connectToSocket } from '@incus/drivers/host/unix-connection.js';
+import { connectToSocket } from '@incus/drivers/host/sockets/unix-connection.js';
 import { ConfinedTree } from '@incus/drivers/image/archive/confined-tree.js';
 import { AgentClient } from '@incus/drivers/instance/qemu/agent/agent-client.js';
 import { execThrough } from '@incus/drivers/instance/qemu/agent/agent-exec.js';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { chmodSync, existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { connectToSocket } from '@incus/drivers/host/unix-connection.js';
+import { connectToSocket } from '@incus/drivers/host/sockets/unix-connection.js';
 import { SOCKETS } from '@incus/drivers/instance/qemu/command-line/qemu-config.js';
 import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { DaemonSlice } from '../fixtures/daemon-slice.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mountPointsBelow } from '@incus/drivers/host/mount.js';
+import { mountPointsBelow } from '@incus/drivers/host/disks/mount.js';
 import type { Capture } from '@incus/drivers/storage/contract/snapshots.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { type Bed, never, readNote } from './bed.js';

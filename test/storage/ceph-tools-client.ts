@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { json } from 'node:stream/consumers';
-import type { ProcessResult } from '@incus/drivers/host/process.js';
+import type { ProcessResult } from '@incus/drivers/host/programs/process.js';
 
 /** Written by ceph-machine.mjs: the address of ceph-tools-server.mjs. */
 const ADDRESS_FILE = '/payload/ceph-tools.json';

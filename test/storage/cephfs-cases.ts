@@ -4,7 +4,7 @@ import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync, statSyn
 import { mkdir, readFile, truncate, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
-import { start } from '@incus/drivers/host/process.js';
+import { start } from '@incus/drivers/host/programs/process.js';
 import { ContentChanges } from '@incus/drivers/storage/cephfs/content-changes.js';
 import { MountedPools } from '@incus/drivers/storage/cephfs/mounted-pools.js';
 import type { PoolSpec, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { type MountEntry, readMounts } from '@incus/drivers/host/mount.js';
+import { type MountEntry, readMounts } from '@incus/drivers/host/disks/mount.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { Bed, never } from './bed.js';
 import type { Case } from './driver-suite.js';

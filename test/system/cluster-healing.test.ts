@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import type { Instance } from '@incus/api/instances/instance.js';
-import { isRunning, signalProcess } from '@incus/drivers/host/detached.js';
+import { isRunning, signalProcess } from '@incus/drivers/host/kernel/detached.js';
 import { readRunRecord } from '@incus/drivers/instance/run-record.js';
 import { until } from '../fixtures/until.js';
 import { DaemonGroup, type Machine } from '../harness/daemons/daemon-group.js';

@@ -5,8 +5,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { basename, join } from 'node:path';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { readsUsage } from '@incus/drivers/instance/capabilities/usage-reading.js';
-import { inspectProcess } from '@incus/drivers/host/detached.js';
-import { closeProcessBroker } from '@incus/drivers/host/process.js';
+import { inspectProcess } from '@incus/drivers/host/kernel/detached.js';
+import { closeProcessBroker } from '@incus/drivers/host/programs/process.js';
 import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
 import {
   bed,

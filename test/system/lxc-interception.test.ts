@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { copyFileSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { release, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { inspectProcess } from '@incus/drivers/host/detached.js';
+import { inspectProcess } from '@incus/drivers/host/kernel/detached.js';
 import { kernelAtLeast } from '@incus/drivers/instance/lxc/lxc-host.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';

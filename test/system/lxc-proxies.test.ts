@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { RelayedProxy } from '@incus/drivers/instance/spec/proxy.js';
-import { isRunning } from '@incus/drivers/host/detached.js';
+import { isRunning } from '@incus/drivers/host/kernel/detached.js';
 import { bed, events, newDriver, run, specOf, start, stopOf, until, useBed, when } from '../fixtures/lxc-bed.js';
 
 // Whatever waits has a deadline of its own; this one is for a machine with other work to do.

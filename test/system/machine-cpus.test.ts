@@ -9,7 +9,7 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, jest, test } from '@jest/globals';
-import { connectToSocket } from '@incus/drivers/host/unix-connection.js';
+import { connectToSocket } from '@incus/drivers/host/sockets/unix-connection.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { hostFlags, requireSameCpu } from '@incus/drivers/instance/qemu/hardware/cpu-flags.js';
 import {

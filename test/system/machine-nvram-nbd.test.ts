@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { inspectProcess } from '@incus/drivers/host/detached.js';
+import { inspectProcess } from '@incus/drivers/host/kernel/detached.js';
 import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { type Client, programOf, stockClient70, type TestDaemon } from '../fixtures/daemon.js';
 import { machinesAreUsable } from '../fixtures/machine.js';

@@ -38,7 +38,7 @@ const release = below('test/release');
 
 /** Every suite with `sources` also depends on these. */
 export const COMMON_SOURCES = ['package-lock.json', 'libs/base/', 'test/fixtures/', 'test/harness/', ...drivers('host/')];
-const STORAGE = [...drivers('storage/ disk/'), ...daemon('storage/ volumes/')];
+const STORAGE = [...drivers('storage/ disk/'), ...daemon('storage/')];
 const INSTANCES = [...drivers('instance/ image/'), 'libs/drivers/native/', ...daemon('instances/ images/ guest-api/')];
 const VMS = [...drivers('instance/qemu/ instance/uefi/ instance/spec/ disk/'), 'libs/drivers/native/', ...daemon('instances/')];
 const NETWORKS = [...drivers('network/ ovsdb/'), ...daemon('networks/ instances/devices/ instances/ports/')];

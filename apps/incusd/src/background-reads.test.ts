@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Commit, Store, Watcher } from '@incus/db/store/store.js';
 import { ImageFetcher } from './images/image-fetcher.js';
 import { ImageRefreshService } from './images/remote/image-refresh.service.js';
-import { DescriptionKeeper } from './instances/backups/description-keeper.js';
+import { DescriptionKeeper } from './instances/exports/description-keeper.js';
 
 /** Nobody waits for work in the background: what it throws would end the daemon. */
 

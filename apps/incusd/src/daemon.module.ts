@@ -40,7 +40,7 @@ import { ServerModule } from './server/server.module.js';
 import { StorageModule } from './storage/storage.module.js';
 import { SupportModule } from './support/support.module.js';
 import { UsageHistoryModule } from './usage-history/usage-history.module.js';
-import { VolumesModule } from './volumes/volumes.module.js';
+import { StorageCoreModule } from './storage/storage-core.module.js';
 import { WarningsModule } from './warnings/warnings.module.js';
 import { WebPagesModule } from './web-pages/web-pages.module.js';
 import { LocalStoreOf, StoreOf } from './store.port.js';
@@ -137,6 +137,6 @@ export const FEATURES = [
 @Module({})
 export class DaemonModule {
   static of(foundation: Foundation): DynamicModule {
-    return { module: DaemonModule, imports: [FoundationModule.of(foundation), VolumesModule, ...FEATURES] };
+    return { module: DaemonModule, imports: [FoundationModule.of(foundation), StorageCoreModule, ...FEATURES] };
   }
 }

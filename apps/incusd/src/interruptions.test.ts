@@ -6,7 +6,7 @@ import { type Answer, DaemonSlice } from '../../../test/fixtures/daemon-slice.js
 import { archive, METADATA, sha256 } from '../../../test/fixtures/images-slice.js';
 import { Steps } from '../../../test/fixtures/steps.js';
 import { until } from '../../../test/fixtures/until.js';
-import { DescriptionKeeper } from './instances/backups/description-keeper.js';
+import { DescriptionKeeper } from './instances/exports/description-keeper.js';
 import { type InstanceDrivers, InstanceDriversOf } from './drivers/instance-drivers.port.js';
 import { type NetworkDrivers, NetworkDriversOf } from './networks/network-drivers.port.js';
 

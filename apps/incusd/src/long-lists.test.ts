@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { LIST_LIMITS } from '@incus/api/values/list-limits.js';
-import { getAuthGroup, updateAuthGroup } from '@incus/db/repositories/auth-groups.repository.js';
+import { getAuthGroup, updateAuthGroup } from '@incus/db/repositories/access/auth-groups.repository.js';
 import { DaemonSlice } from '../../../test/fixtures/daemon-slice.js';
 
 const GROUPS = '/1.0/x-auth/groups';

@@ -32,9 +32,9 @@ import { LiveConnections } from './instances/migration/live/live-connections.js'
 import { MoveReception } from './instances/migration/move/move-reception.service.js';
 import { liveMovesRoute, movesRoute } from './instances/migration/move/moves.upgrade.js';
 import { InstanceAclsReconciler } from './instances/update/instance-acls.reconciler.js';
-import { DescriptionKeeper } from './instances/backups/description-keeper.js';
-import { BackupSweeper } from './volumes/backups/backup-sweeper.js';
-import { InstanceBackupKind } from './instances/backups/instance-backup-kind.js';
+import { DescriptionKeeper } from './instances/exports/description-keeper.js';
+import { ExportSweeper } from './storage/exports/export-sweeper.js';
+import { InstanceExportKind } from './instances/exports/instance-export-kind.js';
 import { HealthMonitor } from './instances/health-checks/health-monitor.js';
 import { UnhealthyRestarts } from './instances/lifecycle/unhealthy-restarts.js';
 import { InstanceAutostart } from './instances/startup/instance-autostart.js';
@@ -60,22 +60,22 @@ import { ReplicaReception, replicasRoute } from './replication/receiving/replica
 import { ReplicationScheduler } from './replication/sending/replication-scheduler.js';
 import { DiskWatch } from './server/disk-watch.js';
 import { HttpsListener } from './server/https-listener.js';
-import { DaemonStorageService } from './storage/daemon-storage.service.js';
-import { Patches } from './storage/patches.js';
-import { PoolsReconciler } from './storage/pools.reconciler.js';
-import { HeldVolumes } from './storage/held-volumes.js';
-import { RemoteVolumesReconciler } from './storage/remote-volumes.reconciler.js';
-import { PoolMounts } from './storage/pool-mounts.js';
+import { DaemonStorageService } from './storage/daemon-storage/daemon-storage.service.js';
+import { Patches } from './storage/pools/patches.js';
+import { PoolsReconciler } from './storage/pools/pools.reconciler.js';
+import { HeldVolumes } from './storage/custom-volumes/held-volumes.js';
+import { RemoteVolumesReconciler } from './storage/custom-volumes/remote-volumes.reconciler.js';
+import { PoolMounts } from './storage/pools/pool-mounts.js';
 import { VolumeFiles } from './storage/volume-files/volume-files.js';
-import { UnfinishedRemovals } from './storage/unfinished-removals.js';
-import { VolumeRecovery } from './storage/volume-recovery.js';
-import { VolumeBackupKind } from './storage/volume-backups/volume-backup-kind.js';
+import { UnfinishedRemovals } from './storage/custom-volumes/unfinished-removals.js';
+import { VolumeRecovery } from './storage/custom-volumes/volume-recovery.js';
+import { VolumeExportKind } from './storage/volume-exports/volume-export-kind.js';
 import { UsageRecorder } from './usage-history/usage-recorder.js';
 import { UsageSweeper } from './usage-history/usage-sweeper.js';
 import { HostWarnings } from './warnings/host-warnings.js';
 import { WarningsService } from './warnings/warnings.service.js';
 import { VolumeSnapshotKind } from './storage/volume-snapshots/volume-snapshot-kind.js';
-import { SnapshotScheduler } from './volumes/snapshots/snapshot-scheduler.js';
+import { SnapshotScheduler } from './storage/snapshots/snapshot-scheduler.js';
 import { ChangeRecordSweeper } from './instances/moments/change-record-sweeper.js';
 import { DiskMomentsService } from './instances/moments/disk-moments.service.js';
 import { NbdService } from './instances/nbd/nbd.service.js';
@@ -90,8 +90,8 @@ import { ClusterCertificateReconciler } from './cluster/members/cluster-certific
 import { SyslogListener } from './events/syslog-listener.js';
 import { BackupScheduler } from './backup-repositories/backup-scheduler.js';
 import { ResticRunner } from './backup-repositories/core/restic-runner.js';
-import { BucketBackupKind } from './buckets/backups/bucket-backup-kind.js';
-import { GatewayBackupSweeper } from './buckets/backups/gateway-backup-sweeper.js';
+import { BucketExportKind } from './buckets/exports/bucket-export-kind.js';
+import { GatewayExportSweeper } from './buckets/exports/gateway-export-sweeper.js';
 import { GatewayIntents } from './buckets/core/gateway-intents.js';
 import { LocalBucketStorage } from './buckets/core/local-bucket-storage.js';
 import { OpenBuckets } from './buckets/core/open-buckets.js';
@@ -131,7 +131,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const syslog = nest.get(SyslogListener);
   const warnings = nest.get(WarningsService);
   const overlays = nest.get(OverlayReconciler);
-  const backups = nest.get(BackupSweeper);
+  const backups = nest.get(ExportSweeper);
   const autostart = nest.get(InstanceAutostart);
   const https = nest.get(HttpsListener);
   const s3 = nest.get(S3Listener);
@@ -168,7 +168,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(OpenBuckets),
     nest.get(LocalBucketStorage),
     nest.get(GatewayIntents),
-    nest.get(GatewayBackupSweeper),
+    nest.get(GatewayExportSweeper),
     // Early, because a backup repository may be in a bucket of this server.
     {
       start: () => s3.listenOn(server.config()[BUCKETS_ADDRESS] ?? '').catch(logFailure('could not start the S3 listener')),
@@ -185,7 +185,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(UplinkWatch),
 
     {
-      start: () => backups.start([nest.get(VolumeBackupKind), nest.get(InstanceBackupKind), nest.get(BucketBackupKind)]),
+      start: () => backups.start([nest.get(VolumeExportKind), nest.get(InstanceExportKind), nest.get(BucketExportKind)]),
       stop: () => backups.stop(),
     },
     nest.get(InstanceRecovery),

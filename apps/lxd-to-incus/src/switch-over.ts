@@ -30,7 +30,7 @@ import { markPending, sourceMembers, writeMembers } from '@incus/db/takeover/mem
 import { markRunning, ranBefore } from '@incus/db/takeover/running-instances.js';
 import { close, type Interrupts, nodeOf, type SourceDatabases, type TakeoverSite } from './site.js';
 import { WayBack } from './way-back.js';
-import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { readDatabaseFile } from '@incus/db/transfer/lost-servers.js';
 import { refuseMinioBuckets } from './checks/minio-buckets.js';
 

@@ -1,4 +1,4 @@
-import { putLease } from '@incus/db/repositories/nodes-leases.repository.js';
+import { putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { fencedByMs, leaseMsOf } from '../../../apps/incusd/src/healing/terms.js';
 import { insertReplicated } from '../../fixtures/replicated-rows.js';
 import { Seeded } from '../seeded.js';

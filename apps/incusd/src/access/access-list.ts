@@ -1,6 +1,6 @@
 import type { AuthRole } from '@incus/api/access/auth-group.js';
-import { listAuthGroups, type MemberKind } from '@incus/db/repositories/auth-groups.repository.js';
-import { type CertificateRecord, listCertificates } from '@incus/db/repositories/certificates.repository.js';
+import { listAuthGroups, type MemberKind } from '@incus/db/repositories/access/auth-groups.repository.js';
+import { type CertificateRecord, listCertificates } from '@incus/db/repositories/access/certificates.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /** Somebody who may use a project and what is in it. Extensions `instance_access` and `project_access`. */

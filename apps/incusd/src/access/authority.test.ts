@@ -7,7 +7,7 @@ import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import type { Certificate } from '@incus/api/access/certificate.js';
 import type { Server } from '@incus/api/server/server.js';
-import { listRetiredCertificates } from '@incus/db/repositories/certificates.repository.js';
+import { listRetiredCertificates } from '@incus/db/repositories/access/certificates.repository.js';
 import { DaemonSlice, type TlsClient } from '../../../../test/fixtures/daemon-slice.js';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };

@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { authorizerOf } from './authorizer.js';
 import { type Caller, DEFAULT_PROJECT, isTrusted } from './caller.js';
 import { type Authorizer, UNLIMITED } from './engines.js';

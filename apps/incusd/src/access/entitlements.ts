@@ -1,4 +1,4 @@
-import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 
 /**
  * What can be allowed on what, named as in the authorization model of Incus (its OpenFGA schema).

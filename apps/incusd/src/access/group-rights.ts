@@ -3,9 +3,14 @@ import { Fault } from '@incus/base/fault.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { AUTH_GROUP_TABLES, type AuthGroupRecord, listAuthGroups, type MemberKind } from '@incus/db/repositories/auth-groups.repository.js';
-import { type AuthTokenRecord, authTokensByHash } from '@incus/db/repositories/auth-tokens.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import {
+  AUTH_GROUP_TABLES,
+  type AuthGroupRecord,
+  listAuthGroups,
+  type MemberKind,
+} from '@incus/db/repositories/access/auth-groups.repository.js';
+import { type AuthTokenRecord, authTokensByHash } from '@incus/db/repositories/access/auth-tokens.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { RolesOfGroups } from './caller.js';
 import { UNLIMITED } from './engines.js';

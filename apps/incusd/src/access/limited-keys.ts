@@ -5,7 +5,7 @@ import {
   listCertificates,
   listRetiredCertificates,
   retireCertificate,
-} from '@incus/db/repositories/certificates.repository.js';
+} from '@incus/db/repositories/access/certificates.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 
 /**

@@ -1,4 +1,4 @@
-import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Entitlement, ObjectType } from './entitlements.js';
 
 /** What a request takes, as far as its method and path say. Projects that a body names are judged where it is read. */

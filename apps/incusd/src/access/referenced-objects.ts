@@ -1,9 +1,9 @@
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { findNetwork } from '@incus/db/repositories/networks.repository.js';
-import { getProfileDefinition, profileExists } from '@incus/db/repositories/profiles.repository.js';
-import { effectiveProjectOf, findProject, type ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import { findNetwork } from '@incus/db/repositories/networks/networks.repository.js';
+import { getProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
+import { effectiveProjectOf, findProject, type ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { demand, isUnlimited, may } from './authorizer.js';
 import type { Caller } from './caller.js';

@@ -1,4 +1,4 @@
-import { effectiveProjectOf, listProjects, type ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import { effectiveProjectOf, listProjects, type ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { authorizerOf, may } from './authorizer.js';
 import type { Caller } from './caller.js';

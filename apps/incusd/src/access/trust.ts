@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { port } from '../port.js';
 import type { ClientRoutes } from './client-routes.js';
 import type { GroupRights } from './group-rights.js';

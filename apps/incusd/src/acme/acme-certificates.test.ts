@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { findMacSeed } from '@incus/db/repositories/server-config.repository.js';
+import { findMacSeed } from '@incus/db/repositories/server/server-config.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { createCertificate } from '../member/certificate.js';
 import { AcmeCertificates } from './acme-certificates.js';

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { pinMacSeed } from '@incus/db/repositories/server-config.repository.js';
+import { pinMacSeed } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { KeyPair } from '@incus/drivers/acme/lego.js';
 import { CertificateInstaller } from '../cluster/members/certificate-installer.js';

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { type KeyPair, orderCertificate } from '@incus/drivers/acme/lego.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../log.js';
 import { LeaderDuty } from '../member/leader-duty.js';

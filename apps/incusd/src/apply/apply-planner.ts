@@ -11,7 +11,7 @@ import {
   type ApplyPlan,
   type ApplyPost,
 } from '@incus/api/server/apply.js';
-import { markedObjects } from '@incus/db/repositories/applied-objects.repository.js';
+import { markedObjects } from '@incus/db/repositories/projects/applied-objects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { StoreOf } from '../store.port.js';

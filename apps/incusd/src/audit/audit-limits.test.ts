@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { AuditEntry } from '@incus/api/access/audit.js';
-import { appendAudit, listAudit } from '@incus/db/repositories/audit.repository.js';
+import { appendAudit, listAudit } from '@incus/db/repositories/access/audit.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
 import { until } from '../../../../test/fixtures/until.js';

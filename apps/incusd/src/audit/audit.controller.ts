@@ -1,7 +1,7 @@
 import { Controller, Get } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listAudit } from '@incus/db/repositories/audit.repository.js';
+import { listAudit } from '@incus/db/repositories/access/audit.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Reply, sync } from '../http/reply.js';
 import { QueryOf } from '../http/request.js';

@@ -4,7 +4,7 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/access/audit.js';
-import { pruneAudit } from '@incus/db/repositories/audit.repository.js';
+import { pruneAudit } from '@incus/db/repositories/access/audit.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 

@@ -1,6 +1,6 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { may } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';

@@ -13,7 +13,7 @@ import {
   BackupRepositoryPutSchema,
   BackupRepositoryVerifyPostSchema,
 } from '@incus/api/storage/backup-repository.schema.js';
-import { getBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
+import { getBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { listReply } from '../http/list.js';

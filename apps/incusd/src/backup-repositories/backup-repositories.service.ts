@@ -7,7 +7,7 @@ import { conflict, invalid } from '@incus/base/fault.js';
 import type { BackupRepositoriesPost, BackupRepository, BackupRepositoryPut } from '@incus/api/storage/backup-repository.js';
 import { isRepositoryName } from '@incus/api/values/backup-keys.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listBackupJobs } from '@incus/db/repositories/backup-jobs.repository.js';
+import { listBackupJobs } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import {
   type BackupRepositoryRecord,
   deleteBackupRepository,
@@ -16,9 +16,9 @@ import {
   listBackupRepositories,
   requireNewRepository,
   updateBackupRepository,
-} from '@incus/db/repositories/backup-repositories.repository.js';
+} from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { openOrCreate, openRepository } from '@incus/drivers/restic/restic-upkeep.js';
 import { may } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';

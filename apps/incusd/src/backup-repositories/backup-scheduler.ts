@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
-import { type BackupJobState, ensureBackupJob } from '@incus/db/repositories/backup-jobs.repository.js';
-import { isRecovering } from '@incus/db/repositories/backup-recovery.repository.js';
-import { findBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
+import { type BackupJobState, ensureBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
+import { findBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ClockOf } from '../clock.js';
 import { Log } from '../log.js';

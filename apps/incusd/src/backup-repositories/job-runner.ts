@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { BackupRepositoryVerifyPost } from '@incus/api/storage/backup-repository.js';
-import type { BackupJobState } from '@incus/db/repositories/backup-jobs.repository.js';
+import type { BackupJobState } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { listSnapshots, type ResticSnapshot } from '@incus/drivers/restic/restic-snapshots.js';
 import type { Caller } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';

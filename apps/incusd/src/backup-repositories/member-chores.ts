@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import type { JobPlan } from './jobs/job-plans.js';

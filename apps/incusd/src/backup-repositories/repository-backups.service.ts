@@ -3,9 +3,9 @@ import { conflict, invalid } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { RepositoryBackup, RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
-import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects.repository.js';
-import { getStorageVolume, membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStorageVolume, membersOfVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, link } from '../access/caller.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -16,7 +16,7 @@ import { BackupCatalog } from './core/backup-catalog.js';
 import { demandBackupsOf, repositoryFor, requireGiven } from './core/backup-rights.js';
 import { instanceSubject, SERVER_NAME, type Subject, volumeSubject } from './core/subjects.js';
 import { JobRunner } from './job-runner.js';
-import { dependentsOf } from '@incus/db/repositories/dependent-volumes.js';
+import { dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
 
 /** Empty: any. */
 export type BackupFilter = Pick<RepositoryBackupsPost, 'type' | 'name' | 'pool'>;

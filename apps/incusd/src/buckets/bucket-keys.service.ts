@@ -7,11 +7,11 @@ import {
   insertBucketKey,
   listBucketKeys,
   updateBucketKey,
-} from '@incus/db/repositories/storage-bucket-keys.repository.js';
-import { type BucketRecord, getBucketById } from '@incus/db/repositories/storage-buckets.repository.js';
+} from '@incus/db/repositories/storage/storage-bucket-keys.repository.js';
+import { type BucketRecord, getBucketById } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
-import { PoolMounts } from '../storage/pool-mounts.js';
+import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { StoreOf } from '../store.port.js';
 import { completedKey } from './core/bucket-checks.js';
 import { bucketEvent, type NamedBucket, requestedBucket } from './core/bucket-names.js';

@@ -1,9 +1,9 @@
 import { Module } from '@nestjs/common';
-import { BucketBackupKind } from './backups/bucket-backup-kind.js';
-import { BucketBackupsController } from './backups/bucket-backups.controller.js';
-import { BucketBackupsService } from './backups/bucket-backups.service.js';
-import { BucketImportService } from './backups/bucket-import.service.js';
-import { GatewayBackupSweeper } from './backups/gateway-backup-sweeper.js';
+import { BucketExportKind } from './exports/bucket-export-kind.js';
+import { BucketExportsController } from './exports/bucket-exports.controller.js';
+import { BucketExportsService } from './exports/bucket-exports.service.js';
+import { BucketImportService } from './exports/bucket-import.service.js';
+import { GatewayExportSweeper } from './exports/gateway-export-sweeper.js';
 import { BucketKeysController } from './bucket-keys.controller.js';
 import { BucketKeysService } from './bucket-keys.service.js';
 import { BucketCreation } from './core/bucket-creation.js';
@@ -20,7 +20,7 @@ import { StorageBucketsController } from './storage-buckets.controller.js';
 import { StorageBucketsService } from './storage-buckets.service.js';
 
 @Module({
-  controllers: [StorageBucketsController, BucketKeysController, BucketBackupsController],
+  controllers: [StorageBucketsController, BucketKeysController, BucketExportsController],
   providers: [
     OpenBuckets,
     LocalBuckets,
@@ -34,10 +34,10 @@ import { StorageBucketsService } from './storage-buckets.service.js';
     S3Listener,
     StorageBucketsService,
     BucketKeysService,
-    BucketBackupKind,
-    BucketBackupsService,
+    BucketExportKind,
+    BucketExportsService,
     BucketImportService,
-    GatewayBackupSweeper,
+    GatewayExportSweeper,
   ],
   exports: [S3Listener],
 })

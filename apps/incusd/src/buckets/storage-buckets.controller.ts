@@ -11,7 +11,7 @@ import { listReply } from '../http/list.js';
 import { mergePatch } from '../http/patch.js';
 import { accepted, checkIfMatch, created, type Reply, sync } from '../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../http/request.js';
-import { BucketImportService } from './backups/bucket-import.service.js';
+import { BucketImportService } from './exports/bucket-import.service.js';
 import { BucketOfPath } from './core/bucket-of-path.js';
 import { bucketAddress, type NamedBucket } from './core/bucket-names.js';
 import { StorageBucketsService } from './storage-buckets.service.js';

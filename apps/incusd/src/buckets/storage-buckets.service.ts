@@ -9,19 +9,19 @@ import type {
 import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 import { admitBucket } from '@incus/db/repositories/admission/admission.js';
-import { bucketBackups } from '@incus/db/repositories/backups.repository.js';
-import { listBucketKeys } from '@incus/db/repositories/storage-bucket-keys.repository.js';
+import { bucketBackups } from '@incus/db/repositories/storage/exports.repository.js';
+import { listBucketKeys } from '@incus/db/repositories/storage/storage-bucket-keys.repository.js';
 import {
   type BucketRecord,
   deleteBucket,
   getBucketById,
   listBuckets,
   updateBucket,
-} from '@incus/db/repositories/storage-buckets.repository.js';
+} from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { listed } from '../access/rights.js';
-import { PoolMounts } from '../storage/pool-mounts.js';
+import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { StoreOf } from '../store.port.js';
 import { adminKey } from './core/bucket-checks.js';
 import { BucketCreation } from './core/bucket-creation.js';

@@ -6,7 +6,7 @@ import { Agent, request as httpsRequest } from 'node:https';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { StorageBucketFull, StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
-import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { type Answer, DaemonSlice, freePort } from '../../../../test/fixtures/daemon-slice.js';
 import { archive } from '../../../../test/fixtures/images/hand-made-tar.js';
 import { S3Client } from '../../../../test/fixtures/s3-client.js';

@@ -8,7 +8,7 @@ import {
   findCertificateToken,
   insertCertificateToken,
   listCertificateTokens,
-} from '@incus/db/repositories/certificates.repository.js';
+} from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { Log } from '../log.js';

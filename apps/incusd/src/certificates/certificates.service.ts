@@ -10,8 +10,8 @@ import {
   insertCertificate,
   listCertificates,
   updateCertificate,
-} from '@incus/db/repositories/certificates.repository.js';
-import { setApplicant } from '@incus/db/repositories/join-tokens.repository.js';
+} from '@incus/db/repositories/access/certificates.repository.js';
+import { setApplicant } from '@incus/db/repositories/cluster/join-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, isTrusted } from '../access/caller.js';
 import { demand, may } from '../access/authorizer.js';

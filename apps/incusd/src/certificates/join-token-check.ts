@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { findJoinToken, type JoinToken } from '@incus/db/repositories/join-tokens.repository.js';
+import { findJoinToken, type JoinToken } from '@incus/db/repositories/cluster/join-tokens.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { hashSecret } from './trust-token.js';
 

@@ -2,7 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import { hasQuorum } from '@incus/cluster/raft/quorum.js';
 import { knowledgeOf, makeOnlyMember } from '@incus/cluster/runtime/log/recover.js';
 import type { GivenUp, RaftNode } from '@incus/db/local/local-store.js';
-import { storedPeers } from '@incus/db/repositories/stored-peers.js';
+import { storedPeers } from '@incus/db/repositories/cluster/stored-peers.js';
 import { logAddressFor } from '../cluster/log/member-log.js';
 import { type FoundMember, lookFor, namesOf, type OtherMember, refusal, refuseSilence } from './other-members.js';
 import { ask, type MemberPaths, printTable, refuseRunning, type Terminal, withMember } from './recovery-commands.js';

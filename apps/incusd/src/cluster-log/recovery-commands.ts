@@ -11,7 +11,7 @@ import { knowledgeOf } from '@incus/cluster/runtime/log/recover.js';
 import { recordedIndexIn } from '@incus/db/export/replica-file.js';
 import type { RaftMove, RaftNode } from '@incus/db/local/local-store.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
-import { runAtTerminal } from '@incus/drivers/host/interactive.js';
+import { runAtTerminal } from '@incus/drivers/host/programs/interactive.js';
 import { isOnEtcd } from '../cluster/log/etcd-engine.js';
 import { logAddressFor } from '../cluster/log/member-log.js';
 import { internalRequest, type InternalRequest } from '../member/internal-calls.js';

@@ -1,7 +1,7 @@
 import { Controller, Inject } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { findNodeOfMember } from '@incus/db/repositories/nodes.repository.js';
+import { findNodeOfMember } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type AnswerTo, Serves } from '../http/internal-route.js';
 import { sync } from '../http/reply.js';
@@ -9,7 +9,7 @@ import type { ApplyFailure } from '../member/apply-failures.js';
 import type { RequestOf } from '../member/internal-calls.js';
 import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
 import { NetworksReconciler } from '../networks/reconcile/networks.reconciler.js';
-import { PoolsReconciler } from '../storage/pools.reconciler.js';
+import { PoolsReconciler } from '../storage/pools/pools.reconciler.js';
 import { changeLog } from './log/log-changes.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { LocalStoreOf, StoreOf } from '../store.port.js';

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import { FIRST_VERSION, requireFormat, type StoredFormat } from '@incus/base/stored-formats.js';
 import { isNoSpace, replaceFile } from '@incus/cluster/runtime/log/files.js';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import type { Log } from '../log.js';
 import type { Paths } from './settings.js';
 

@@ -1,7 +1,7 @@
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ProxySettings } from '@incus/client/web/proxy.js';
 import { ServiceClient } from '@incus/client/web/service-client.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { VERSION } from './version.js';
 

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { invalid } from '@incus/base/fault.js';
-import { type HandedDescriptor, handedDescriptors, handedSocket } from '@incus/drivers/host/service-manager.js';
+import { type HandedDescriptor, handedDescriptors, handedSocket } from '@incus/drivers/host/programs/service-manager.js';
 import { port } from '../port.js';
 
 /** Where everything of this member lies. All absolute. */

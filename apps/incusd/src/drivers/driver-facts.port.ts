@@ -1,5 +1,5 @@
 import { port } from '../port.js';
-import type { StorageDriverFact } from '../storage/storage-facts.port.js';
+import type { StorageDriverFact } from '../storage/pools/storage-facts.port.js';
 
 /** What this member's drivers say about themselves and the host. */
 export interface DriverFactsRead {

@@ -1,11 +1,11 @@
 import { Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { readKernelFeatures } from '@incus/drivers/host/kernel.js';
+import { readKernelFeatures } from '@incus/drivers/host/kernel/kernel.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { type InstanceDrivers, InstanceDriversOf } from './instance-drivers.port.js';
 import type { DriverFacts, DriverFactsRead } from './driver-facts.port.js';
-import { StorageFacts } from '../storage/storage-facts.port.js';
+import { StorageFacts } from '../storage/pools/storage-facts.port.js';
 
 /** Names of drivers as `GET /1.0` shows them. */
 const DRIVER_NAMES: Readonly<Record<string, string>> = { container: 'lxc', 'virtual-machine': 'qemu' };

@@ -9,14 +9,14 @@ import {
   instancesOfUnknownOrigin,
   noteOrigin,
   ORIGIN_KEY,
-} from '@incus/db/repositories/evacuation-origins.repository.js';
+} from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import {
   clearEvacuation,
   type EvacuationKind,
   findEvacuation,
   noteEvacuation,
-} from '@incus/db/repositories/nodes-evacuations.repository.js';
-import { findNodeById, getNode, type NodeRecord, type NodeState, setNodeState } from '@incus/db/repositories/nodes.repository.js';
+} from '@incus/db/repositories/cluster/nodes-evacuations.repository.js';
+import { findNodeById, getNode, type NodeRecord, type NodeState, setNodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Evacuation, EvacuationMode, InstancePlan } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';

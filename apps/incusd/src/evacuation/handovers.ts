@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import { findNode } from '@incus/db/repositories/nodes.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import type { Handover, Receipt } from '@incus/drivers/storage/contract/handover.js';
 import type { InstancePlan } from '@incus/scheduler/evacuation.js';
@@ -10,7 +10,7 @@ import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { InstanceVolumes } from '../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../store.port.js';
 import { isHandover } from './plan-lanes.js';
 

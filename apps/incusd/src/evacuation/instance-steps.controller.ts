@@ -1,6 +1,6 @@
 import { Controller, Inject } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { type AnswerTo, Serves } from '../http/internal-route.js';

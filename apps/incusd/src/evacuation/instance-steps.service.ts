@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notFound } from '@incus/base/fault.js';
 import { unreachable } from '@incus/base/invariant.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findNode } from '@incus/db/repositories/nodes.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';

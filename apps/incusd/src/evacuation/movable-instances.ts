@@ -2,10 +2,10 @@ import { Inject, Injectable } from '@nestjs/common';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { StatusCode } from '@incus/api/values/envelope.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import { instancesAwayFrom } from '@incus/db/repositories/evacuation-origins.repository.js';
-import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
+import { instancesAwayFrom } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import {
@@ -34,7 +34,7 @@ import type { RemoteInstance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
 import { withReplicas } from './replicated-wish.js';
 import { dependentDisks, isCephfsDisk, isRootDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
-import { remoteDriverOf } from '@incus/db/repositories/remote-volumes.js';
+import { remoteDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()

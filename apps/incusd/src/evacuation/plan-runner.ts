@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { EvacuationStep, InstancePlan, MovableInstance } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';

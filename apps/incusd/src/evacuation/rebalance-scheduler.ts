@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
 import { messageOf } from '@incus/base/fault.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ClockOf } from '../clock.js';
 import { Log } from '../log.js';

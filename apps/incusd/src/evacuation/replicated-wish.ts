@@ -1,9 +1,9 @@
 import { replicationEntries } from '@incus/api/instances/replication-config.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { volumeDisks } from '@incus/db/repositories/admission/volume-claims.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
-import { planReplication, volumeObstacle } from '@incus/db/repositories/replication-plans.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { planReplication, volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Wish } from '@incus/scheduler/placement.js';

@@ -1,6 +1,6 @@
 import type { WebSocket } from 'ws';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Revision, Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { may } from '../access/authorizer.js';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import type { EventLogging } from '@incus/api/server/event.js';
-import { openDatagramSocket } from '@incus/drivers/host/datagram-socket.js';
+import { openDatagramSocket } from '@incus/drivers/host/sockets/datagram-socket.js';
 import { Settings } from '../config/settings.js';
 import { type EventHub, EventHubOf } from './event-hub.js';
 

@@ -7,7 +7,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { WebSocketServer } from 'ws';
 import type { Clock } from '@incus/base/clock.js';
 import { Fault } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { canRecognizeGuests, type Guest } from '@incus/drivers/instance/capabilities/guest-connections.js';
 import { ClockOf } from '../clock.js';
 import { Settings } from '../config/settings.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
-import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Settings } from '../config/settings.js';

@@ -5,7 +5,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { syncEnvelope } from '@incus/api/values/envelope.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { canConnectGuests } from '@incus/drivers/instance/capabilities/guest-connections.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { ClockOf } from '../clock.js';

@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { getInstance, insertInstance, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
-import { commitCopy, findReplica, insertReplica, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
-import { copiedPart, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import { getInstance, insertInstance, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
+import { commitCopy, findReplica, insertReplica, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
+import { copiedPart, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { pino } from 'pino';
 import { makeMemoryFolder } from '../../../../test/fixtures/memory-folder.js';

@@ -1,7 +1,7 @@
 import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { completeCopies, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { completeCopies, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Labelled, Layout } from '@incus/scheduler/layout.js';

@@ -2,11 +2,16 @@ import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { noteOrigin } from '@incus/db/repositories/evacuation-origins.repository.js';
-import { failOver, type FailoverRecord } from '@incus/db/repositories/failovers.repository.js';
-import type { FenceRecord } from '@incus/db/repositories/nodes-leases.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { planReplication, replicatedInstances, type ReplicationPlan, volumeObstacle } from '@incus/db/repositories/replication-plans.js';
+import { noteOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import { failOver, type FailoverRecord } from '@incus/db/repositories/replication/failovers.repository.js';
+import type { FenceRecord } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import {
+  planReplication,
+  replicatedInstances,
+  type ReplicationPlan,
+  volumeObstacle,
+} from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { labelledOf } from '@incus/scheduler/layout.js';

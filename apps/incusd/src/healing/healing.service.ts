@@ -1,11 +1,17 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { findInstanceById, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
-import { noteOrigin } from '@incus/db/repositories/evacuation-origins.repository.js';
-import { type FenceRecord, findFence, findLeaseMs, putFence, takeInstance } from '@incus/db/repositories/nodes-leases.repository.js';
-import { findNode, findNodeById, type NodeRecord, setNodeState } from '@incus/db/repositories/nodes.repository.js';
-import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
+import { findInstanceById, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { noteOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import {
+  type FenceRecord,
+  findFence,
+  findLeaseMs,
+  putFence,
+  takeInstance,
+} from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { findNode, findNodeById, type NodeRecord, setNodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { type InstancePlan, withStartProtection } from '@incus/scheduler/evacuation.js';

@@ -1,17 +1,17 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { NotedIntent } from '@incus/db/local/local-store.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { isOfInstance } from '../instances/intents/snapshot-recovery.js';
 import { InstanceAutostart } from '../instances/startup/instance-autostart.js';
 import { Log } from '../log.js';
-import { HeldVolumes } from '../storage/held-volumes.js';
-import { PoolMounts } from '../storage/pool-mounts.js';
-import { notedVolume } from '../storage/volume-notes.js';
-import { VolumeTurns } from '../storage/volume-turns.js';
+import { HeldVolumes } from '../storage/custom-volumes/held-volumes.js';
+import { PoolMounts } from '../storage/pools/pool-mounts.js';
+import { notedVolume } from '../storage/custom-volumes/volume-notes.js';
+import { VolumeTurns } from '../storage/custom-volumes/volume-turns.js';
 import { StoreOf } from '../store.port.js';
-import { IntentLog } from '../volumes/intent-log.js';
+import { IntentLog } from '../storage/core/intent-log.js';
 import { SharedInstances } from './shared-instances.js';
 
 /** After a power cut, Ceph or a shared disk may be ready later than the daemon. This repeats the steps of the start that needed the pool. */

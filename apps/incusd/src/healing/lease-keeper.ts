@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { findFence, findLeaseMs } from '@incus/db/repositories/nodes-leases.repository.js';
+import { findFence, findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { Settings } from '../config/settings.js';

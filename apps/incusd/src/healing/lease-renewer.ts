@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import { type FenceRecord, findFence, findLeaseMs, liftFence, putLease } from '@incus/db/repositories/nodes-leases.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { type FenceRecord, findFence, findLeaseMs, liftFence, putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';

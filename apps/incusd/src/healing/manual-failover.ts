@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { findInstanceById, getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { getNode, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { planReplication } from '@incus/db/repositories/replication-plans.js';
+import { findInstanceById, getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Caller } from '../access/caller.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findInstanceById, type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
-import { unsettledReplicasOn } from '@incus/db/repositories/replicas.repository.js';
+import { findInstanceById, type InstanceRecord, listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { unsettledReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { Handovers } from '../evacuation/handovers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -8,8 +8,8 @@ import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
 import { endFormerGuest } from '../replication/core/former-guest.js';
-import { InstanceVolumes } from '../storage/instance-volumes.port.js';
-import { Retries } from '../storage/retries.js';
+import { InstanceVolumes } from '../storage/instance-volumes/instance-volumes.port.js';
+import { Retries } from '../storage/core/retries.js';
 import { StoreOf } from '../store.port.js';
 
 /**

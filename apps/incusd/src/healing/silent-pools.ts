@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { findInstanceById, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
-import { giveInstance } from '@incus/db/repositories/nodes-leases.repository.js';
-import { getNode } from '@incus/db/repositories/nodes.repository.js';
+import { findInstanceById, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { giveInstance } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { type InstancePlan, withStartProtection } from '@incus/scheduler/evacuation.js';
@@ -16,8 +16,8 @@ import { type Peers, PeersOf } from '../member/peers.js';
 import { everyRound } from '../member/rounds.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { ServerConfigService } from '../server/server-config.service.js';
-import { KnownPools } from '../storage/known-pools.js';
-import { PoolMounts } from '../storage/pool-mounts.js';
+import { KnownPools } from '../storage/pools/known-pools.js';
+import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { StoreOf } from '../store.port.js';
 import { healingThresholdMs } from './terms.js';
 

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
-import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
-import { attachmentsOf } from '@incus/db/repositories/volume-attachments.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { Settings } from '../config/settings.js';
@@ -10,10 +10,10 @@ import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
 import { everyRound } from '../member/rounds.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { DaemonVolumes } from '../storage/daemon-storage-volumes.js';
-import { PoolMounts } from '../storage/pool-mounts.js';
-import { refOf } from '../storage/volume-names.js';
-import { VolumeTurns } from '../storage/volume-turns.js';
+import { DaemonVolumes } from '../storage/custom-volumes/daemon-storage-volumes.js';
+import { PoolMounts } from '../storage/pools/pool-mounts.js';
+import { refOf } from '../storage/core/volume-names.js';
+import { VolumeTurns } from '../storage/custom-volumes/volume-turns.js';
 import { StoreOf } from '../store.port.js';
 
 const ROUND_MS = 2_000;

@@ -7,9 +7,13 @@ import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { HostCheck } from '@incus/api/host/doctor.js';
-import { type BackupJobState, ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backup-jobs.repository.js';
-import { getBackupRepository, insertBackupRepository, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { type BackupJobState, ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import {
+  getBackupRepository,
+  insertBackupRepository,
+  setRepositoryDamage,
+} from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { BackupScheduler } from '../backup-repositories/backup-scheduler.js';
 

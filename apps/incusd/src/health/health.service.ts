@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { HealthReport } from '@incus/api/cluster/health.js';
-import { storedBackups } from '@incus/db/repositories/backups.repository.js';
-import { listWarnings } from '@incus/db/repositories/warnings.repository.js';
+import { storedBackups } from '@incus/db/repositories/storage/exports.repository.js';
+import { listWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Settings } from '../config/settings.js';
 import { layoutOf } from '../instances/core/placement-rules.js';
@@ -13,7 +13,7 @@ import { Credentials } from './facts/credentials.js';
 import { faultTolerance } from './facts/fault-tolerance.js';
 import { MemberSurvey } from './facts/member-survey.js';
 import { judge } from './judge.js';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 
 /** `GET /1.0/x-health`. It reads this member's replica as it is, so it answers without a quorum. */
 @Injectable()

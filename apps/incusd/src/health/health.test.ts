@@ -1,10 +1,10 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { HealthReport } from '@incus/api/cluster/health.js';
-import { findInstance, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import { findInstance, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { NetworkMaker } from '../networks/reconcile/network-maker.js';
-import { PoolMounts } from '../storage/pool-mounts.js';
+import { PoolMounts } from '../storage/pools/pool-mounts.js';
 
 const DAY_MS = 86_400_000;
 

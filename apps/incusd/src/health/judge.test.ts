@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from '@jest/globals';
 import type { LogMemberStatus } from '@incus/cluster/ports/replicated-log.js';
-import type { WarningRecord } from '@incus/db/repositories/warnings.repository.js';
+import type { WarningRecord } from '@incus/db/repositories/server/warnings.repository.js';
 import { problemOf } from '../../../../test/fixtures/command-problem.js';
 import type { MemberFacts, PoolFacts } from '../member/member-facts.js';
 import type { BackupFacts, ScheduledJob } from './facts/backup-facts.js';

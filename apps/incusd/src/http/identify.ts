@@ -5,7 +5,7 @@ import { TLSSocket } from 'node:tls';
 import { invalid } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
-import { userOfPeer } from '@incus/drivers/host/peer-credentials.js';
+import { userOfPeer } from '@incus/drivers/host/sockets/peer-credentials.js';
 import { FORWARDED } from '../access/forwarded.js';
 import { clientAddress } from './proxy-protocol.js';
 import { queryOf } from './request.js';

@@ -11,7 +11,7 @@ import { type Caller, isTrusted } from '../access/caller.js';
 import { authorize } from '../access/decide.js';
 import { identify } from './identify.js';
 import type { MemberRouter } from '../member/member-router.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Lifecycle } from '../lifecycle.js';
 import type { Auditor } from './auditor.port.js';
 import type { Log } from '../log.js';

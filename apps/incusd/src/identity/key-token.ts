@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import type { JWTPayload } from 'jose';
-import { listCertificates } from '@incus/db/repositories/certificates.repository.js';
+import { listCertificates } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Verified } from './verified.js';
 

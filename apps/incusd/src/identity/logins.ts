@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls';
 import { Fault } from '@incus/base/fault.js';
 import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Identity } from '../access/caller.js';
 import type { Credentials } from '../access/credentials.js';

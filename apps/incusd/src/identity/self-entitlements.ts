@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import type { AuthEntitlements } from '@incus/api/access/auth-login.js';
-import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { authorizerOf } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import { type EffectiveProject, meets } from '../access/decide.js';

@@ -11,8 +11,8 @@ import {
   listImageAliases,
   renameImageAlias,
   updateImageAlias,
-} from '@incus/db/repositories/images-aliases.repository.js';
-import { getImage } from '@incus/db/repositories/images.repository.js';
+} from '@incus/db/repositories/images/images-aliases.repository.js';
+import { getImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 import { lifecycleEvent } from '../events/event-hub.js';

@@ -8,7 +8,7 @@ import {
   type ImageRecord,
   insertImage,
   updateImage,
-} from '@incus/db/repositories/images.repository.js';
+} from '@incus/db/repositories/images/images.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { sees } from '../access/rights.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type MultipartExport, prepareExport, type SingleExport } from '@incus/drivers/image/packing/image-export.js';
-import type { ImageRecord } from '@incus/db/repositories/images.repository.js';
+import type { ImageRecord } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { StoreOf } from '../store.port.js';

@@ -5,8 +5,8 @@ import { Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { Settings } from '../config/settings.js';
-import { DaemonFolders } from '../volumes/daemon-folders.js';
-import { isPresent } from '@incus/drivers/host/if-present.js';
+import { DaemonFolders } from '../storage/core/daemon-folders.js';
+import { isPresent } from '@incus/drivers/host/files/if-present.js';
 
 /** Files of one image on their way in: where they lie now. */
 export interface IncomingFiles {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
-import { countImageRecords, deleteImage, findImage } from '@incus/db/repositories/images.repository.js';
+import { countImageRecords, deleteImage, findImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { Log } from '../log.js';
@@ -8,7 +8,7 @@ import { StoreOf } from '../store.port.js';
 import { announceAlias } from './image-aliases.service.js';
 import { type Actor, announce } from './image-events.js';
 import { ImageFileStore } from './image-files.js';
-import { UnpackedImages } from '../volumes/unpacked-images.port.js';
+import { UnpackedImages } from '../storage/core/unpacked-images.port.js';
 
 /** Time for another member to remove the files of an image before it is left to do so when it likes. */
 const PATIENCE_MS = 10_000;

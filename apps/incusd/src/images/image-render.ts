@@ -1,7 +1,7 @@
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { Image } from '@incus/api/images/image.js';
-import type { ImageOrigin, ImageRecord } from '@incus/db/repositories/images.repository.js';
+import type { ImageOrigin, ImageRecord } from '@incus/db/repositories/images/images.repository.js';
 import { withoutCredentials } from '@incus/api/images/image-updates.js';
 
 /** An image as the contract shows it. */

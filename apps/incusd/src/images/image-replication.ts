@@ -1,9 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { listImageFingerprints, membersOfImage } from '@incus/db/repositories/images.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import { listImageFingerprints, membersOfImage } from '@incus/db/repositories/images/images.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Log } from '../log.js';

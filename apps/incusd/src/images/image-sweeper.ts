@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { imageFingerprintsOnMember, type ImageRecord, listImages } from '@incus/db/repositories/images.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import { imageFingerprintsOnMember, type ImageRecord, listImages } from '@incus/db/repositories/images/images.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { Log } from '../log.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';

@@ -9,7 +9,7 @@ import {
   listImageFingerprints,
   listImages,
   updateImage,
-} from '@incus/db/repositories/images.repository.js';
+} from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, isTrusted, link } from '../access/caller.js';
 import { listed } from '../access/rights.js';

@@ -8,8 +8,8 @@ import type { Caller } from '../access/caller.js';
 import { readJson } from '../http/body.js';
 import { accepted, acceptedElsewhere, type Reply } from '../http/reply.js';
 import { CallerOf, HttpRequest, QueryOf } from '../http/request.js';
-import { BackupImportService } from './backups/backup-import.service.js';
-import { parseOverrides } from './backups/import-overrides.js';
+import { InstanceImportService } from './exports/instance-import.service.js';
+import { parseOverrides } from './exports/import-overrides.js';
 import { InstanceCopyService } from './migration/copy/instance-copy.service.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
 import { InstancePlacement } from './placement/instance-placement.service.js';
@@ -25,7 +25,7 @@ export class InstanceCreateController {
     @Inject(InstanceCopyService) private readonly copying: InstanceCopyService,
     @Inject(MemberCopies) private readonly memberCopies: MemberCopies,
     @Inject(MigrationSinkService) private readonly sinks: MigrationSinkService,
-    @Inject(BackupImportService) private readonly imports: BackupImportService,
+    @Inject(InstanceImportService) private readonly imports: InstanceImportService,
   ) {}
 
   /** Also takes backups, which are streams: so the body is read here. */

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';

@@ -3,7 +3,7 @@ import type { FastifyRequest } from 'fastify';
 import { invalid } from '@incus/base/fault.js';
 import type { InstancePut } from '@incus/api/instances/instance.js';
 import { InstancePutPatchSchema, InstancePutSchema } from '@incus/api/instances/instance.schema.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../access/caller.js';
 import { mergePatch } from '../http/patch.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../http/reply.js';

@@ -15,13 +15,13 @@ import { OperationsModule } from '../operations/operations.module.js';
 import { ProfileUsers } from './core/profile-users.port.js';
 import { StorageModule } from '../storage/storage.module.js';
 import { InstanceAclsReconciler } from './update/instance-acls.reconciler.js';
-import { BackupImportService } from './backups/backup-import.service.js';
-import { ImportPlanner } from './backups/import-planner.js';
-import { DescriptionKeeper } from './backups/description-keeper.js';
-import { BackupSettlement } from './backups/backup-settlement.js';
-import { InstanceBackupsController } from './backups/instance-backups.controller.js';
-import { InstanceBackupKind } from './backups/instance-backup-kind.js';
-import { InstanceBackupsService } from './backups/instance-backups.service.js';
+import { InstanceImportService } from './exports/instance-import.service.js';
+import { ImportPlanner } from './exports/import-planner.js';
+import { DescriptionKeeper } from './exports/description-keeper.js';
+import { ExportSettlement } from './exports/export-settlement.js';
+import { InstanceExportsController } from './exports/instance-exports.controller.js';
+import { InstanceExportKind } from './exports/instance-export-kind.js';
+import { InstanceExportsService } from './exports/instance-exports.service.js';
 import { ConsoleController } from './console/console.controller.js';
 import { DebugController } from './debug/debug.controller.js';
 import { ConsoleService } from './console/console.service.js';
@@ -144,7 +144,7 @@ import { BitmapsService } from './nbd/bitmaps.service.js';
 import { BlockVolumes } from './nbd/block-volumes.js';
 import { InstancePorts } from './ports/instance-ports.service.js';
 import { NbdService } from './nbd/nbd.service.js';
-import { DiskMoments } from '../volumes/disk-moments.port.js';
+import { DiskMoments } from '../storage/core/disk-moments.port.js';
 import { ChangeRecordSweeper } from './moments/change-record-sweeper.js';
 import { DiskMomentsService } from './moments/disk-moments.service.js';
 import { MomentOpener } from './moments/moment-opener.js';
@@ -189,14 +189,14 @@ import { RemotePower } from './lifecycle/remote-power.js';
     InstanceFilesController,
     LogsController,
     InstanceSnapshotsController,
-    InstanceBackupsController,
+    InstanceExportsController,
     InstanceMetadataController,
   ],
   providers: [
     InstanceAclsReconciler,
-    BackupImportService,
+    InstanceImportService,
     ImportPlanner,
-    BackupSettlement,
+    ExportSettlement,
     DescriptionKeeper,
     PoolScan,
     RecoverService,
@@ -224,8 +224,8 @@ import { RemotePower } from './lifecycle/remote-power.js';
     StartRetries,
     UnhealthyRestarts,
     IdMaps,
-    InstanceBackupKind,
-    InstanceBackupsService,
+    InstanceExportKind,
+    InstanceExportsService,
     InstanceUpdateService,
     InstanceRenameService,
     InstanceDeleteService,
@@ -337,12 +337,12 @@ import { RemotePower } from './lifecycle/remote-power.js';
   exports: [
     InstanceAutostart,
     DiskMoments.token,
-    BackupImportService,
+    InstanceImportService,
     InstanceDeleteService,
     RunningCopies,
     DiskSizes,
     InstanceAclsReconciler,
-    InstanceBackupKind,
+    InstanceExportKind,
     ClusterCpus,
     ConfigChecks,
     GuestEvents,

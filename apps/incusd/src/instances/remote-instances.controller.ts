@@ -1,5 +1,5 @@
 import { Controller, Inject } from '@nestjs/common';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { type AnswerTo, Serves } from '../http/internal-route.js';

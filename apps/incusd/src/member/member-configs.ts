@@ -1,9 +1,9 @@
 import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { findNode } from '@incus/db/repositories/nodes.repository.js';
+import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { refuseWitness } from '@incus/db/repositories/witnesses.js';
+import { refuseWitness } from '@incus/db/repositories/cluster/witnesses.js';
 
 /** Values of their own that members get with what all of them are to have, by the member's name: `x_member_config`. */
 export type MemberConfigs = Readonly<Record<string, ConfigMap>>;

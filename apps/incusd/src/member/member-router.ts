@@ -5,13 +5,13 @@ import { conflict, notFound } from '@incus/base/fault.js';
 import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { relayTcp } from '@incus/client/tcp-relay.js';
-import { findNode, findNodeById, type NodeRecord, nodesNow, ownerOfInstance } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { findRemoteVolume, remoteDriverOf, type RemoteVolume } from '@incus/db/repositories/remote-volumes.js';
-import { membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';
-import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
+import { findNode, findNodeById, type NodeRecord, nodesNow, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findRemoteVolume, remoteDriverOf, type RemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
+import { membersOfVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { isWitness, witnessHoldsNo } from '@incus/db/repositories/witnesses.js';
+import { isWitness, witnessHoldsNo } from '@incus/db/repositories/cluster/witnesses.js';
 import { type Caller, isTrusted, limitsOf } from '../access/caller.js';
 import { FORWARDED } from '../access/forwarded.js';
 import { nodeOfOperation } from './operation-id.js';
@@ -23,8 +23,8 @@ import type { ThisMember } from './this-member.js';
 import { arrivalOf, isReading, onceSecure, unanswered } from './unanswered.js';
 import { takeFromOffline } from './volume-holders.js';
 import { objectsOfServer, serverForWitness } from './witness-routing.js';
-import { holderOfBucketBackup } from '@incus/db/repositories/backups.repository.js';
-import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { holderOfBucketBackup } from '@incus/db/repositories/storage/exports.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 
 /** Hop-by-hop, or answered for by the connection between members itself: the other member is told who asks, not how that was proved. */
 const NOT_PASSED_ON = new Set([

@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
 import { parseHostPort } from '@incus/base/host-port.js';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 
 const CONNECT_MS = 1_000;

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { may } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import type { AppliedObject, ApplyFailure } from './apply-failures.js';

@@ -1,6 +1,6 @@
-import { findNodeById, findNodeOfMember, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { findNodeById, findNodeOfMember, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { port } from '../port.js';
 
 /** What a server that is in no cluster is called. */

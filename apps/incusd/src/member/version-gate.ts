@@ -2,7 +2,7 @@ import { Fault, invalid } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { releaseOfSchema } from '@incus/api/server/release.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { CallName } from './internal-calls.js';
 import { NEWER_CALLS, NEWER_FEATURES, NEWER_SETTINGS, type NewerFeature } from './newer-features.js';
 

@@ -1,10 +1,10 @@
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findFence } from '@incus/db/repositories/nodes-leases.repository.js';
-import type { RemoteVolume } from '@incus/db/repositories/remote-volumes.js';
-import { findVolumeById, giveVolumeToMember } from '@incus/db/repositories/storage-volumes.repository.js';
-import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import type { RemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
+import { findVolumeById, giveVolumeToMember } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 

@@ -1,5 +1,5 @@
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Caller } from '../access/caller.js';
 
 /** Collections whose requests may need the drivers or files of a host, each with the words for its objects. */

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type BackupFacts, backupFacts } from '../health/facts/backup-facts.js';
 import { faultTolerance } from '../health/facts/fault-tolerance.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { RELEASE } from '@incus/api/server/release.js';
-import { storedBackups } from '@incus/db/repositories/backups.repository.js';
+import { storedBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MembersService } from '../cluster/members/members.service.js';
@@ -16,7 +16,7 @@ import { memberSeries } from './member-series.js';
 import { describeAll } from '../replication/core/replication-status.js';
 import { replicationSeries } from './replication-series.js';
 import { workloadSeries } from './workload-series.js';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 
 /** Measuring a pool may start a program. The alerts on these series wait for minutes anyway. */
 const KEPT_MS = 30_000;

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { statfs } from 'node:fs/promises';
-import { countNewWarnings } from '@incus/db/repositories/warnings.repository.js';
+import { countNewWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Gauge, type Registry } from 'prom-client';
 import type { ServerCertificate } from '../member/certificate.js';

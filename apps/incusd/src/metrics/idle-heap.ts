@@ -1,6 +1,6 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { forgetProgramPages } from '@incus/drivers/host/program-pages.js';
+import { forgetProgramPages } from '@incus/drivers/host/programs/program-pages.js';
 
 /** Without work for so long, memory is given back, in milliseconds. */
 const REST_MS = 15_000;

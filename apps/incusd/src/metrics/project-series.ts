@@ -1,5 +1,5 @@
-import { countProjectObjects } from '@incus/db/repositories/project-counts.repository.js';
-import { listProjects } from '@incus/db/repositories/projects.repository.js';
+import { countProjectObjects } from '@incus/db/repositories/projects/project-counts.repository.js';
+import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import { projectState } from '../projects/project-state.js';

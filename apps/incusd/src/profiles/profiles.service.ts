@@ -13,8 +13,8 @@ import {
   profileExists,
   renameProfile,
   updateProfile,
-} from '@incus/db/repositories/profiles.repository.js';
-import { effectiveProjectOf, findProject, getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/projects/profiles.repository.js';
+import { effectiveProjectOf, findProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { listed, sees } from '../access/rights.js';

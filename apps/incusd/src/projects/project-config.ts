@@ -14,7 +14,7 @@ import {
   oneOf,
   optional,
 } from '@incus/api/values/value-checks.js';
-import type { ProjectFeature } from '@incus/db/repositories/projects.repository.js';
+import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { isMacPattern } from '@incus/api/values/mac-pattern.js';
 

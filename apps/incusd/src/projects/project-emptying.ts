@@ -2,15 +2,15 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Instance } from '@incus/api/instances/instance.js';
-import { listNetworkAcls } from '@incus/db/repositories/network-acls.repository.js';
-import { holdersOfProject, type ProjectUser, projectUsers, projectVolumes } from '@incus/db/repositories/projects.repository.js';
+import { listNetworkAcls } from '@incus/db/repositories/networks/network-acls.repository.js';
+import { holdersOfProject, type ProjectUser, projectUsers, projectVolumes } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { link } from '../access/caller.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { peersNamedBy } from '../networks/rules/peer-subjects.js';
 import { StoreOf } from '../store.port.js';
 import { OwnApi } from './own-api.js';
-import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 
 /** Users first, then what they used. */
 const ORDER = ['instances', 'profiles', 'images', 'networks', 'network-acls', 'network-address-sets', 'network-zones'];

@@ -1,7 +1,7 @@
 import { type ProjectContents, projectResources } from '@incus/api/projects/project-limits.js';
 import type { ProjectState } from '@incus/api/projects/project.js';
-import { projectContents } from '@incus/db/repositories/project-contents.repository.js';
-import type { ProjectRecord } from '@incus/db/repositories/projects.repository.js';
+import { projectContents } from '@incus/db/repositories/projects/project-contents.repository.js';
+import type { ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /** What the objects of a project may use by their own limits, added up, against what the project may use. */

@@ -7,8 +7,8 @@ import { checkNewLimits, type ProjectContents } from '@incus/api/projects/projec
 import { checkRestrictions } from '@incus/api/projects/project-restrictions.js';
 import type { Project, ProjectPut, ProjectsPost, ProjectState } from '@incus/api/projects/project.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
-import { deleteProfile, getProfile, insertProfile } from '@incus/db/repositories/profiles.repository.js';
-import { projectContents } from '@incus/db/repositories/project-contents.repository.js';
+import { deleteProfile, getProfile, insertProfile } from '@incus/db/repositories/projects/profiles.repository.js';
+import { projectContents } from '@incus/db/repositories/projects/project-contents.repository.js';
 import {
   deleteProject,
   findProject,
@@ -20,8 +20,8 @@ import {
   renameProject,
   shareDefaultImages,
   updateProject,
-} from '@incus/db/repositories/projects.repository.js';
-import { storagePoolNames } from '@incus/db/repositories/storage-pools.repository.js';
+} from '@incus/db/repositories/projects/projects.repository.js';
+import { storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { accessTo } from '../access/access-list.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';

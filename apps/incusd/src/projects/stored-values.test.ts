@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { type Project, ROOT, World } from '../../../../test/fixtures/admission/world.js';
-import { DescriptionKeeper } from '../instances/backups/description-keeper.js';
+import { DescriptionKeeper } from '../instances/exports/description-keeper.js';
 
 /** What admission does beside the matrix: values that earlier versions stored, and changes that are judged together. */
 

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { openWarnings } from '@incus/db/repositories/warnings.repository.js';
+import { openWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../log.js';
 import { type DiskReserve, DiskReserveOf } from '../member/disk-reserve.js';

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { networkInterfaces } from 'node:os';
 import { joinHostPort } from '@incus/base/host-port.js';
-import type { HandedListeners } from '@incus/drivers/host/handed-listeners.js';
+import type { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js';
 import { type Handlers, listenTls, parseListenAddress, type TlsListener } from '../http/listeners.js';
 import { errorBody } from '../http/fault.filter.js';
 import { ServerCertificate } from '../member/certificate.js';

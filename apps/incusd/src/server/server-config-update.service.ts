@@ -15,7 +15,7 @@ import { authorizationScriptletError } from '../access/scriptlet/authorization-s
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { placementScriptletError } from '../instances/placement/placement-scriptlet.js';
-import { DaemonStorageService } from '../storage/daemon-storage.service.js';
+import { DaemonStorageService } from '../storage/daemon-storage/daemon-storage.service.js';
 import { ServerConfigService } from './server-config.service.js';
 import { ConfiguredListeners } from './configured-listeners.js';
 

@@ -3,7 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { ServerConfigValues, splitServerConfig } from '@incus/api/server/server-config.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { isSecretServerKey } from '@incus/api/server/server-config-keys.js';
-import { serverConfigNow, writeServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { may } from '../access/authorizer.js';

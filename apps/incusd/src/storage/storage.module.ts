@@ -4,60 +4,60 @@ import { FakeStorageDriver } from '@incus/drivers/storage/fake/fake.driver.js';
 import { loadStorageDrivers } from '@incus/drivers/storage/registry.js';
 import { systemClock } from '../clock.js';
 import { Settings } from '../config/settings.js';
-import { UnpackedImages } from '../volumes/unpacked-images.port.js';
+import { UnpackedImages } from './core/unpacked-images.port.js';
 import { Log } from '../log.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { PeerReconcilers } from '../member/peer-reconcilers.js';
-import { ClusteredPools } from './clustered-pools.service.js';
-import { DaemonStorageService } from './daemon-storage.service.js';
-import { DaemonVolumes } from './daemon-storage-volumes.js';
-import { HeldVolumes } from './held-volumes.js';
-import { InstanceLinks } from './instance-links.js';
-import { InstanceRelinks } from './instance-relinks.service.js';
-import { InstanceVolumeSnapshots } from './instance-volume-snapshots.port.js';
-import { InstanceVolumeSnapshotsService } from './instance-volume-snapshots.service.js';
-import { InstanceVolumeTransfers } from './instance-volume-transfers.port.js';
-import { InstanceVolumeTransfersService } from './instance-volume-transfers.service.js';
-import { InstanceVolumes } from './instance-volumes.port.js';
-import { InstanceVolumesService } from './instance-volumes.service.js';
-import { Patches } from './patches.js';
-import { PoolsReconciler } from './pools.reconciler.js';
-import { DeviceNodeGuard } from './device-node-guard.js';
-import { KnownPools } from './known-pools.js';
-import { PoolLeftovers } from './pool-leftovers.js';
-import { PoolMounts } from './pool-mounts.js';
-import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
-import { StorageFacts } from './storage-facts.port.js';
-import { StorageFactsService } from './storage-facts.service.js';
-import { StoragePoolsController } from './storage-pools.controller.js';
-import { StoragePoolsService } from './storage-pools.service.js';
-import { StorageVolumesController } from './storage-volumes.controller.js';
-import { FullVolumesService } from './full-volumes.service.js';
-import { StorageVolumesService } from './storage-volumes.service.js';
-import { UnpackedImagesService } from './unpacked-images.service.js';
+import { ClusteredPools } from './pools/clustered-pools.service.js';
+import { DaemonStorageService } from './daemon-storage/daemon-storage.service.js';
+import { DaemonVolumes } from './custom-volumes/daemon-storage-volumes.js';
+import { HeldVolumes } from './custom-volumes/held-volumes.js';
+import { InstanceLinks } from './instance-volumes/instance-links.js';
+import { InstanceRelinks } from './instance-volumes/instance-relinks.service.js';
+import { InstanceVolumeSnapshots } from './instance-volumes/instance-volume-snapshots.port.js';
+import { InstanceVolumeSnapshotsService } from './instance-volumes/instance-volume-snapshots.service.js';
+import { InstanceVolumeTransfers } from './instance-volumes/instance-volume-transfers.port.js';
+import { InstanceVolumeTransfersService } from './instance-volumes/instance-volume-transfers.service.js';
+import { InstanceVolumes } from './instance-volumes/instance-volumes.port.js';
+import { InstanceVolumesService } from './instance-volumes/instance-volumes.service.js';
+import { Patches } from './pools/patches.js';
+import { PoolsReconciler } from './pools/pools.reconciler.js';
+import { DeviceNodeGuard } from './pools/device-node-guard.js';
+import { KnownPools } from './pools/known-pools.js';
+import { PoolLeftovers } from './pools/pool-leftovers.js';
+import { PoolMounts } from './pools/pool-mounts.js';
+import { StorageDrivers, StorageDriversOf } from './pools/storage-drivers.js';
+import { StorageFacts } from './pools/storage-facts.port.js';
+import { StorageFactsService } from './pools/storage-facts.service.js';
+import { StoragePoolsController } from './pools/storage-pools.controller.js';
+import { StoragePoolsService } from './pools/storage-pools.service.js';
+import { StorageVolumesController } from './custom-volumes/storage-volumes.controller.js';
+import { FullVolumesService } from './volume-listing/full-volumes.service.js';
+import { StorageVolumesService } from './custom-volumes/storage-volumes.service.js';
+import { UnpackedImagesService } from './pools/unpacked-images.service.js';
 import { VolumeSnapshotKind } from './volume-snapshots/volume-snapshot-kind.js';
 import { VolumeSnapshotsController } from './volume-snapshots/volume-snapshots.controller.js';
 import { VolumeSnapshotsService } from './volume-snapshots/volume-snapshots.service.js';
-import { VolumeBackupKind } from './volume-backups/volume-backup-kind.js';
-import { VolumeBackupsController } from './volume-backups/volume-backups.controller.js';
-import { VolumeBackupsService } from './volume-backups/volume-backups.service.js';
-import { VolumeImportService } from './volume-backups/volume-import.service.js';
-import { VolumeCopyService } from './volume-copy.service.js';
+import { VolumeExportKind } from './volume-exports/volume-export-kind.js';
+import { VolumeExportsController } from './volume-exports/volume-exports.controller.js';
+import { VolumeExportsService } from './volume-exports/volume-exports.service.js';
+import { VolumeImportService } from './volume-exports/volume-import.service.js';
+import { VolumeCopyService } from './volume-copies/volume-copy.service.js';
 import { VolumeSinkService } from './volume-migration/volume-sink.service.js';
 import { VolumeSourceService } from './volume-migration/volume-source.service.js';
 import { VolumeFilesController } from './volume-files/volume-files.controller.js';
 import { VolumeFiles } from './volume-files/volume-files.js';
-import { VolumeMovePlanner } from './volume-move-planner.js';
-import { VolumeMover } from './volume-mover.js';
-import { VolumeMoveService } from './volume-move.service.js';
-import { VolumeNotes } from './volume-notes.js';
-import { UnfinishedRemovals } from './unfinished-removals.js';
-import { VolumeRecovery } from './volume-recovery.js';
-import { VolumeTurns } from './volume-turns.js';
-import { ForeignObjects } from '../volumes/foreign-objects.port.js';
-import { ForeignObjectsService } from './foreign-objects.service.js';
-import { VolumeRebuildController } from './volume-rebuild.controller.js';
-import { VolumeRebuildService } from './volume-rebuild.service.js';
+import { VolumeMovePlanner } from './volume-copies/volume-move-planner.js';
+import { VolumeMover } from './volume-copies/volume-mover.js';
+import { VolumeMoveService } from './volume-copies/volume-move.service.js';
+import { VolumeNotes } from './custom-volumes/volume-notes.js';
+import { UnfinishedRemovals } from './custom-volumes/unfinished-removals.js';
+import { VolumeRecovery } from './custom-volumes/volume-recovery.js';
+import { VolumeTurns } from './custom-volumes/volume-turns.js';
+import { ForeignObjects } from './core/foreign-objects.port.js';
+import { ForeignObjectsService } from './pools/foreign-objects.service.js';
+import { VolumeRebuildController } from './custom-volumes/volume-rebuild.controller.js';
+import { VolumeRebuildService } from './custom-volumes/volume-rebuild.service.js';
 import { DependentArchives } from './dependents/dependent-archives.js';
 import { DependentArrivals } from './dependents/dependent-arrivals.js';
 import { DependentCopies } from './dependents/dependent-copies.js';
@@ -66,7 +66,7 @@ import { DependentRemoval } from './dependents/dependent-removal.js';
 import { DependentRestores } from './dependents/dependent-restores.js';
 import { DependentSnapshots } from './dependents/dependent-snapshots.js';
 import { DependentTurns } from './dependents/dependent-turns.js';
-import { RemoteVolumesReconciler } from './remote-volumes.reconciler.js';
+import { RemoteVolumesReconciler } from './custom-volumes/remote-volumes.reconciler.js';
 import { RemoteVolumeCopies } from './volume-migration/remote-volume-copies.js';
 import { MemberVolumeCopies } from './volume-migration/member-volume-copies.js';
 
@@ -110,7 +110,7 @@ const dependents = [
     StoragePoolsController,
     StorageVolumesController,
     VolumeSnapshotsController,
-    VolumeBackupsController,
+    VolumeExportsController,
     VolumeFilesController,
     VolumeRebuildController,
   ],
@@ -142,8 +142,8 @@ const dependents = [
     MemberVolumeCopies,
     RemoteVolumeCopies,
     Patches,
-    VolumeBackupsService,
-    VolumeBackupKind,
+    VolumeExportsService,
+    VolumeExportKind,
     VolumeSnapshotKind,
     VolumeFiles,
     VolumeImportService,
@@ -167,7 +167,7 @@ const dependents = [
     InstanceRelinks,
     StoragePoolsService,
     StorageVolumesService,
-    VolumeBackupKind,
+    VolumeExportKind,
     VolumeSnapshotKind,
     VolumeFiles,
     VolumeImportService,

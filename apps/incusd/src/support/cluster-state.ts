@@ -1,11 +1,11 @@
-import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
-import { listInstances } from '@incus/db/repositories/instances.repository.js';
-import { listNetworks } from '@incus/db/repositories/networks.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
-import { listProfiles } from '@incus/db/repositories/profiles.repository.js';
-import { listProjects } from '@incus/db/repositories/projects.repository.js';
-import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
-import { listWarnings } from '@incus/db/repositories/warnings.repository.js';
+import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { listProfiles } from '@incus/db/repositories/projects/profiles.repository.js';
+import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
+import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { listWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { listJobPlans, renderJob } from '../backup-repositories/jobs/job-plans.js';
 

@@ -1,5 +1,5 @@
 import { SecretRemover } from '@incus/base/secret-remover.js';
-import type { ConfigEntry } from '@incus/db/repositories/config-values.repository.js';
+import type { ConfigEntry } from '@incus/db/repositories/core/config-values.repository.js';
 import { isCredentialKey, mayHoldSecret } from './secret-keys.js';
 
 export const REDACTED = '[redacted]';

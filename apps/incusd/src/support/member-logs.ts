@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isPresent } from '@incus/drivers/host/if-present.js';
+import { isPresent } from '@incus/drivers/host/files/if-present.js';
 import { Settings } from '../config/settings.js';
 import { InstanceTroubles } from '../health/facts/instance-troubles.js';
 import { InstanceLogs } from '../instances/logs/instance-logs.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
-import { allConfigEntries, type ConfigEntry } from '@incus/db/repositories/config-values.repository.js';
+import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { allConfigEntries, type ConfigEntry } from '@incus/db/repositories/core/config-values.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ServerConfigService } from '../server/server-config.service.js';
 import { StoreOf } from '../store.port.js';

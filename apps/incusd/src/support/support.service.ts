@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { type NodeRecord, nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { HealthService } from '../health/health.service.js';

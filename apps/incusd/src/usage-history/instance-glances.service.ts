@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { GLANCES_MAX, type InstanceGlance } from '@incus/api/instances/instance-summary.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../access/caller.js';
 import { within } from '../deadline.js';
 import { InstanceSummaries } from '../instances/listing/instance-summaries.service.js';

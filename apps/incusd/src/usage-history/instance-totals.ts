@@ -2,7 +2,7 @@ import { totalmem } from 'node:os';
 import type { UsageHistory } from '@incus/api/host/usage.js';
 import { cpuCount, parseCpuLimit, parseCpuShare, parseMemoryLimit } from '@incus/api/instances/instance-limits.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { DEFAULT_MEMORY } from '@incus/drivers/instance/qemu/hardware/vm-memory.js';
 import { rootDisk } from '../instances/core/device-selectors.js';

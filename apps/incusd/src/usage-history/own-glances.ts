@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { within } from '../deadline.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';

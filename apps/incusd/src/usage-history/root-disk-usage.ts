@@ -1,9 +1,9 @@
 import { Injectable } from '@nestjs/common';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { rootVolumeOf } from '../instances/core/root-volume.js';
 import { Log } from '../log.js';
-import { InstanceVolumes } from '../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../store.port.js';
 import { LastingFailure } from './lasting-failure.js';
 

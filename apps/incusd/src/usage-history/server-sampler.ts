@@ -2,7 +2,7 @@ import { statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { Injectable } from '@nestjs/common';
 import type { UsageHistory } from '@incus/api/host/usage.js';
-import { HostUsage } from '@incus/drivers/host/host-usage.js';
+import { HostUsage } from '@incus/drivers/host/usage/host-usage.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { LastingFailure } from './lasting-failure.js';

@@ -11,7 +11,7 @@ import { historyKey, prefillUsage } from '../../../../test/fixtures/usage-histor
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
 import { DiskReserve } from '../member/disk-reserve.js';
-import { InstanceVolumes } from '../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../storage/instance-volumes/instance-volumes.port.js';
 import { UsageRecorder } from './usage-recorder.js';
 import { UsageSweeper } from './usage-sweeper.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { UsageReading } from '@incus/drivers/host/usage-counters.js';
+import type { UsageReading } from '@incus/drivers/host/usage/usage-counters.js';
 import { UsageMeter } from './usage-meter.js';
 
 const reading = (cpuSeconds: number, sent: Readonly<Record<string, number>>, memoryBytes = 7): UsageReading => ({

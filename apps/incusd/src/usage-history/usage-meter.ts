@@ -1,4 +1,4 @@
-import type { Counters, UsageReading } from '@incus/drivers/host/usage-counters.js';
+import type { Counters, UsageReading } from '@incus/drivers/host/usage/usage-counters.js';
 import type { Sample } from './round-robin.js';
 
 /** After a longer pause, as of a daemon that was suspended, nothing is claimed about the time between. */

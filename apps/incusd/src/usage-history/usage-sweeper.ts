@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { listInstanceIdentities } from '@incus/db/repositories/instance-summaries.repository.js';
+import { listInstanceIdentities } from '@incus/db/repositories/instances/instance-summaries.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';

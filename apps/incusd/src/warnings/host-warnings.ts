@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { WarningKind } from '@incus/api/server/warning-types.js';
-import { lackOfApparmor } from '@incus/drivers/host/apparmor.js';
-import { type CgroupLayout, detectCgroups } from '@incus/drivers/host/cgroup.js';
+import { lackOfApparmor } from '@incus/drivers/host/kernel/apparmor.js';
+import { type CgroupLayout, detectCgroups } from '@incus/drivers/host/kernel/cgroup.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { WarningsService } from './warnings.service.js';

@@ -4,7 +4,7 @@ import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Warning, WarningPut } from '@incus/api/server/warning.js';
 import { type WarningEntity, type WarningKind, WARNING_TYPES } from '@incus/api/server/warning-types.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import {
   deleteWarning,
   getWarning,
@@ -16,7 +16,7 @@ import {
   setWarningStatus,
   warningKeyOf,
   type WarningRecord,
-} from '@incus/db/repositories/warnings.repository.js';
+} from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';

@@ -1,17 +1,17 @@
 import { release } from 'node:os';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { messageOf } from '@incus/base/fault.js';
-import { listInstances } from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { remoteDriverOf } from '@incus/db/repositories/remote-volumes.js';
-import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { remoteDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
+import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/disks/idmapped-mounts.js';
 import { isAtLeast } from '@incus/drivers/instance/qemu/host/qemu-version.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import { fileSystemOf } from '@incus/drivers/storage/block/file-systems.js';
 import { isMountPoint } from '@incus/drivers/storage/block/mounted-places.js';
-import { specOf } from '@incus/incusd-app/storage/volume-names.js';
+import { specOf } from '@incus/incusd-app/storage/core/volume-names.js';
 import { type Finding, obstacle } from '@incus/db/takeover/finding.js';
 
 /**

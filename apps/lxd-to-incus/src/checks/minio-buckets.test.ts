@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
-import type { UsablePool } from '@incus/incusd-app/volumes/usable-pool.js';
+import type { UsablePool } from '@incus/incusd-app/storage/core/usable-pool.js';
 import { bucketFindings, refuseMinioBuckets } from './minio-buckets.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'incus-minio-'));

@@ -2,12 +2,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
-import type { BucketName } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { BucketName } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { minioObstacle } from '@incus/db/takeover/conversion/buckets.js';
 import { change, type Finding } from '@incus/db/takeover/finding.js';
 import { bucketRef } from '@incus/incusd-app/buckets/core/bucket-names.js';
 import { DATA, MINIO } from '@incus/incusd-app/buckets/objects/object-names.js';
-import type { UsablePool } from '@incus/incusd-app/volumes/usable-pool.js';
+import type { UsablePool } from '@incus/incusd-app/storage/core/usable-pool.js';
 
 /** Mounts nothing, because the pool is still the source's. */
 export function bucketFindings({ driver, spec }: UsablePool, buckets: readonly BucketName[]): Finding[] {

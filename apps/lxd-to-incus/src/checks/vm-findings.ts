@@ -1,10 +1,10 @@
 import { architectureOf } from '@incus/api/values/architecture.js';
-import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
+import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { checkVmHost, type VmChecks } from '@incus/drivers/instance/qemu/qemu-checks.js';
 import { machineNeeds } from '@incus/incusd-app/instances/core/vm-requirements.js';
 import { change, type Finding, obstacle } from '@incus/db/takeover/finding.js';
-import { snapshotsByInstance } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { snapshotsByInstance } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 
 export type Machine = Pick<InstanceRecord, 'name' | 'project' | 'architecture' | 'stateful' | 'expandedConfig' | 'expandedDevices'> & {
   readonly hasStatefulSnapshots: boolean;

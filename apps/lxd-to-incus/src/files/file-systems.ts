@@ -1,7 +1,7 @@
 import { existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { mountPointsBelow, readMounts, unmountFileSystem } from '@incus/drivers/host/mount.js';
+import { mountPointsBelow, readMounts, unmountFileSystem } from '@incus/drivers/host/disks/mount.js';
 import { change, type Finding, obstacle } from '@incus/db/takeover/finding.js';
 import { isWithin } from './move-files.js';
 import type { SourceServer } from '../host/source-server.js';

@@ -4,8 +4,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
-import { inspectProcess, isRunning, signalProcess, startDetached } from '@incus/drivers/host/detached.js';
-import { run, runOk } from '@incus/drivers/host/process.js';
+import { inspectProcess, isRunning, signalProcess, startDetached } from '@incus/drivers/host/kernel/detached.js';
+import { run, runOk } from '@incus/drivers/host/programs/process.js';
 
 /** How a daemon is started again. */
 export interface DaemonPlace {

@@ -9,7 +9,7 @@ import type { ThisMember } from '@incus/incusd-app/member/this-member.js';
 import type { NetworkDrivers } from '@incus/incusd-app/networks/network-drivers.port.js';
 import { networkDriversProvider } from '@incus/incusd-app/networks/networks.module.js';
 import type { OvnSettings } from '@incus/incusd-app/networks/ovn/ovn-settings.js';
-import type { StorageDrivers } from '@incus/incusd-app/storage/storage-drivers.js';
+import type { StorageDrivers } from '@incus/incusd-app/storage/pools/storage-drivers.js';
 import { storageDriversProvider } from '@incus/incusd-app/storage/storage.module.js';
 
 /** The daemon's drivers and checks, for use while no daemon runs. */

@@ -1,8 +1,8 @@
 import { chmodSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { conflict, Fault, messageOf, notFound } from '@incus/base/fault.js';
-import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
-import { listStorageVolumes } from '@incus/db/repositories/storage-volumes.repository.js';
+import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { listStorageVolumes } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { Connection } from '@incus/db/sqlite/connection.js';
 import { viewOf } from '@incus/db/store/views.js';
 import type { PoolSharing, PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
@@ -10,10 +10,10 @@ import { groupOf, ownerOf, tagsOf } from '@incus/drivers/storage/lvm/logical-vol
 import { CONTENT_FOLDERS } from '@incus/drivers/storage/layout/volume-layout.js';
 import { property, rootOf } from '@incus/drivers/storage/zfs/datasets.js';
 import type { Paths } from '@incus/incusd-app/config/settings.js';
-import type { StorageDrivers } from '@incus/incusd-app/storage/storage-drivers.js';
-import { refOf } from '@incus/incusd-app/storage/volume-names.js';
-import type { UsablePool } from '@incus/incusd-app/volumes/usable-pool.js';
-import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { StorageDrivers } from '@incus/incusd-app/storage/pools/storage-drivers.js';
+import { refOf } from '@incus/incusd-app/storage/core/volume-names.js';
+import type { UsablePool } from '@incus/incusd-app/storage/core/usable-pool.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { bucketRef } from '@incus/incusd-app/buckets/core/bucket-names.js';
 import { addPlaceholder } from './lxd-placeholder.js';
 

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { inspectProcess } from '@incus/drivers/host/detached.js';
+import { inspectProcess } from '@incus/drivers/host/kernel/detached.js';
 
 /** Servers in these state directories keep their logs elsewhere, unless a variable names the directory. */
 const SYSTEM_LOGS: Readonly<Record<string, string>> = { '/var/lib/lxd': '/var/log/lxd', '/var/lib/incus': '/var/log/incus' };

@@ -5,11 +5,11 @@ import { REMOTE_DRIVERS } from '@incus/api/storage/storage-pool.js';
 import { atOnce } from '@incus/base/at-once.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { run } from '@incus/drivers/host/process.js';
+import { run } from '@incus/drivers/host/programs/process.js';
 import type { PoolSpec, SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { snapshotPath, volumePath } from '@incus/drivers/storage/layout/volume-layout.js';
-import { diskName } from '@incus/incusd-app/storage/volume-names.js';
+import { diskName } from '@incus/incusd-app/storage/core/volume-names.js';
 import { change, type Finding, obstacle } from '@incus/db/takeover/finding.js';
 import {
   cephPools,

@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { parseMountinfo } from '@incus/drivers/host/mount.js';
-import { run } from '@incus/drivers/host/process.js';
+import { parseMountinfo } from '@incus/drivers/host/disks/mount.js';
+import { run } from '@incus/drivers/host/programs/process.js';
 
 /** Where snapd keeps the mounts that a snap sees, also while none of its programs runs. */
 const keptNamespace = (snap: string): string => `/run/snapd/ns/${snap}.mnt`;

@@ -1,6 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import { Connection } from '../sqlite/connection.js';
-import { hasBucketTables } from '../repositories/storage-bucket-rows.js';
+import { hasBucketTables } from '../repositories/storage/storage-bucket-rows.js';
 
 /** A database of the source, or ours: both name their tables alike. */
 interface Readable {

@@ -1,4 +1,4 @@
-import { IS_REMOTE } from '../repositories/storage-volume-rows.js';
+import { IS_REMOTE } from '../repositories/storage/storage-volume-rows.js';
 import { type Finding, obstacle } from './finding.js';
 import type { SourceDatabase } from './source-database.js';
 import { USERS_OF_VOLUME } from './source-volumes.js';

@@ -1,6 +1,6 @@
 import { migrations } from '../migrations/all.js';
 import { migrate } from '../migrations/migrate.js';
-import { listNodes, type NodeRecord } from '../repositories/nodes.repository.js';
+import { listNodes, type NodeRecord } from '../repositories/cluster/nodes.repository.js';
 import { Connection } from '../sqlite/connection.js';
 import type { View } from '../store/store.js';
 import { viewOf } from '../store/views.js';

@@ -5,7 +5,7 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { openStore } from '../../../../test/fixtures/store.js';
 import type { Store } from '../store/store.js';
-import { deleteNode } from '../repositories/nodes.repository.js';
+import { deleteNode } from '../repositories/cluster/nodes.repository.js';
 import { putOwnContent, putSurroundings, readMemberContent, readServerContent } from './member-content.js';
 import { OBJECT_PARTS, readObjects, type StoredObject } from './stored-objects.js';
 

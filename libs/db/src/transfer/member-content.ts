@@ -1,6 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listStoragePools, type StoragePoolRecord } from '../repositories/storage-pools.repository.js';
+import { listStoragePools, type StoragePoolRecord } from '../repositories/storage/storage-pools.repository.js';
 import type { Store, Tx, View } from '../store/store.js';
 import {
   deleteParts,
@@ -12,8 +12,8 @@ import {
   readObjects,
   type StoredObject,
 } from './stored-objects.js';
-import { refuseWitness } from '../repositories/witnesses.js';
-import { hasBucketTables } from '../repositories/storage-bucket-rows.js';
+import { refuseWitness } from '../repositories/cluster/witnesses.js';
+import { hasBucketTables } from '../repositories/storage/storage-bucket-rows.js';
 
 /** What lies on a member, and what its database has that this needs. */
 export interface MemberContent {

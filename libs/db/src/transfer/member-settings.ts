@@ -1,9 +1,9 @@
 import { WITNESS_ROLE } from '@incus/api/cluster/witness.js';
-import { type GroupRole, rolesOnNode } from '../repositories/auth-groups.repository.js';
-import { findClusterGroup, projectsOfClusterGroup } from '../repositories/cluster-groups.repository.js';
-import { renameOrigin } from '../repositories/evacuation-origins.repository.js';
-import { findNode, type NodeContent, type NodeRecord, updateNode } from '../repositories/nodes.repository.js';
-import { isWitness } from '../repositories/witnesses.js';
+import { type GroupRole, rolesOnNode } from '../repositories/access/auth-groups.repository.js';
+import { findClusterGroup, projectsOfClusterGroup } from '../repositories/cluster/cluster-groups.repository.js';
+import { renameOrigin } from '../repositories/cluster/evacuation-origins.repository.js';
+import { findNode, type NodeContent, type NodeRecord, updateNode } from '../repositories/cluster/nodes.repository.js';
+import { isWitness } from '../repositories/cluster/witnesses.js';
 import type { Tx, View } from '../store/store.js';
 
 /** What the operator set for a member, and what the cluster forgets when it removes the member. */

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { type ProcessResult, run } from '../host/process.js';
+import { type ProcessResult, run } from '../host/programs/process.js';
 
 export type Challenge =
   /** lego writes the answers to `.well-known/acme-challenge/` in `webRoot`, and the caller serves them. */

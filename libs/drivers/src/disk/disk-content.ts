@@ -1,6 +1,6 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
-import { dataRanges } from '../host/data-ranges.js';
+import { dataRanges } from '../host/files/data-ranges.js';
 import { bytesOfDisk, type VolumeDisk } from './disk-file.js';
 import { SparseWriter } from './sparse-writer.js';
 

@@ -3,8 +3,8 @@ import { lstat, open, realpath, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { bytesOf } from '../host/block-device.js';
-import { ifPresent } from '../host/if-present.js';
+import { bytesOf } from '../host/disks/block-device.js';
+import { ifPresent } from '../host/files/if-present.js';
 
 /** Disks of volumes: of VMs, and of the content types `block` and `iso`. */
 

@@ -1,5 +1,5 @@
 import type { FileHandle } from 'node:fs/promises';
-import { bytesOf, chunkBytesOf, THIN_CHUNK_BYTES_MIN } from '../host/block-device.js';
+import { bytesOf, chunkBytesOf, THIN_CHUNK_BYTES_MIN } from '../host/disks/block-device.js';
 import { libc } from '../host/libc.js';
 import type { Piece } from './disk-content.js';
 import { SparseWriter } from './sparse-writer.js';

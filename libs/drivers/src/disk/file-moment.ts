@@ -1,7 +1,7 @@
 import { open } from 'node:fs/promises';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import { dataRanges } from '../host/data-ranges.js';
+import { dataRanges } from '../host/files/data-ranges.js';
 import { BlockSet } from './changes/block-set.js';
 import type { Mark } from './changes/record-files.js';
 import { bytesOfDisk } from './disk-file.js';

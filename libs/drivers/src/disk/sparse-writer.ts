@@ -1,6 +1,6 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import { bytesOf, chunkBytesOf } from '../host/block-device.js';
+import { bytesOf, chunkBytesOf } from '../host/disks/block-device.js';
 import { libc } from '../host/libc.js';
 
 /** Zeros are recognised in blocks of this size. */

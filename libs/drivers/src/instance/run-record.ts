@@ -1,7 +1,7 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { ProcessIdentity } from '../host/detached.js';
+import type { ProcessIdentity } from '../host/kernel/detached.js';
 
 /** The processes of a running instance. For a container, `incus-sidecar hook … start` records them. */
 export interface RunRecord {

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import type { ByteRange, DiskMoment } from '../disk/disk-moment.js';
-import { ifPresent } from '../host/if-present.js';
+import { ifPresent } from '../host/files/if-present.js';
 import { jsonOf } from './restic-complaints.js';
 
 const ID_BYTES = 32;

@@ -1,6 +1,6 @@
 /** For directories that are backed up in place. restic takes a file for unchanged while its size, times and inode are. */
 import { createInterface } from 'node:readline';
-import { runOk, start } from '../host/process.js';
+import { runOk, start } from '../host/programs/process.js';
 
 /** restic needs about as long for a small file as for this much of a large one. */
 const FILE_BYTES_MIN = 4096;

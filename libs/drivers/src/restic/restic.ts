@@ -6,8 +6,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { SecretRemover } from '@incus/base/secret-remover.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ifPresent } from '../host/if-present.js';
-import { start } from '../host/process.js';
+import { ifPresent } from '../host/files/if-present.js';
+import { start } from '../host/programs/process.js';
 import { complaintOf, Complaints, failedBy, Retries } from './restic-complaints.js';
 import type { ResticProgram } from './restic-program.js';
 

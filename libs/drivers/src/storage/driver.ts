@@ -1,6 +1,6 @@
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import type { Clock } from '@incus/base/clock.js';
-import type { Probes } from '../host/host-check.js';
+import type { Probes } from '../host/checks/host-check.js';
 import type { Rules } from './config/volume-config.js';
 import type { OptimizedBackups } from './contract/backups.js';
 import type { GatewayBuckets, GatewayDefinition } from './contract/buckets.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { writeServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import { writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { OpenFgaServer } from '../../../../../test/fixtures/openfga-server.js';
 import { openStore } from '../../../../../test/fixtures/store.js';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 // Loaded ahead: Jest fails when the daemon imports this and jose at the same time.
 import 'openid-client';
-import { completeJoin, insertJoiningNode } from '@incus/db/repositories/nodes.repository.js';
+import { completeJoin, insertJoiningNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { CompanyCertificate } from '../../../../../test/fixtures/company-certificate.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { MockIssuer } from '../../../../../test/fixtures/mock-issuer.js';

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { Fault } from '@incus/base/fault.js';
-import { certificateExists, getCertificate } from '@incus/db/repositories/certificates.repository.js';
+import { certificateExists, getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { fromData, type Value } from '@incus/scheduler/starlark/values.js';
 import type { Caller } from '../caller.js';

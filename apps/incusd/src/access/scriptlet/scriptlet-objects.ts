@@ -1,9 +1,9 @@
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { findImagesAnywhere } from '@incus/db/repositories/images.repository.js';
-import { listObjectsOfType } from '@incus/db/repositories/named-objects.repository.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProjectOf, findProject, type ProjectFeature } from '@incus/db/repositories/projects.repository.js';
-import { membersOfVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { findImagesAnywhere } from '@incus/db/repositories/images/images.repository.js';
+import { listObjectsOfType } from '@incus/db/repositories/core/named-objects.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProjectOf, findProject, type ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
+import { membersOfVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { FEATURE_OF, type ObjectRef, type ObjectType } from '../entitlements.js';
 import { objectId } from '../openfga/openfga-object.js';

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { AUTHORIZATION_KEY } from '@incus/api/server/server-config-keys.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
 import type { Caller } from '../caller.js';

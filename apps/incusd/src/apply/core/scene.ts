@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import type { ApplyMessage, ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { effectiveProject, findProject } from '@incus/db/repositories/projects.repository.js';
+import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { Rehearsal, type Tables } from '@incus/db/store/rehearsal.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../../access/caller.js';

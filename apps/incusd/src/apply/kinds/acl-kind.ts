@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { findNetworkAcl } from '@incus/db/repositories/network-acls.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findNetworkAcl } from '@incus/db/repositories/networks/network-acls.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { normalRule } from '../../networks/acls/acl-checks.js';

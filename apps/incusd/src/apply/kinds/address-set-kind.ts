@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { findAddressSet } from '@incus/db/repositories/network-address-sets.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findAddressSet } from '@incus/db/repositories/networks/network-address-sets.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { checkAddresses } from '../../networks/address-sets/address-set-checks.js';
 import { NetworkAddressSetsService } from '../../networks/address-sets/network-address-sets.service.js';
 import { editOf, wantedConfig } from '../core/differences.js';

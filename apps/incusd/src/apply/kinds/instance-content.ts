@@ -3,7 +3,7 @@ import type { ApplyObject } from '@incus/api/server/apply.js';
 import { isLiveKey } from '@incus/api/instances/live-keys.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { expand, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Content, configChanges, isBookkeeping, wantedConfig, withoutEmpty } from '../core/differences.js';
 import { IMAGE_CONFIG_KEY, IMAGE_VOLUMES_KEY, isApplication, parseImageConfig } from '@incus/api/instances/oci-config.js';
 import { devicesOfType } from '../../instances/core/device-selectors.js';

@@ -4,17 +4,17 @@ import { isInstanceTypeName } from '@incus/api/instances/instance.js';
 import { APPLY_KEYS, type ApplyName, type ApplyObject, type ApplyStep } from '@incus/api/server/apply.js';
 import { architectureName, architectureOf } from '@incus/api/values/architecture.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
-import { dependentsOf } from '@incus/db/repositories/dependent-volumes.js';
+import { dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
 import {
   deleteInstance,
   findInstance,
   findInstanceById,
   type InstanceRecord,
   updateInstance,
-} from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volume-rows.js';
-import { deleteStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { deleteStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { demandReferences } from '../../access/referenced-objects.js';
 import { ConfigChecks } from '../../instances/admission/config-checks.js';
 import { rootVolumeOf } from '../../instances/core/root-volume.js';

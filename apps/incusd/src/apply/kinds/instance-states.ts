@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { instanceMembers } from '@incus/db/repositories/applied-objects.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { instanceMembers } from '@incus/db/repositories/projects/applied-objects.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { RemoteInstances, UNANSWERED } from '../../instances/listing/remote-instances.service.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

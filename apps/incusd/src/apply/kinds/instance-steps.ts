@@ -1,5 +1,5 @@
 import type { ApplyName, ApplyObject, ApplyStep } from '@incus/api/server/apply.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { objectUrl } from '../core/object-names.js';
 
 const STOP_SECONDS = 30;

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { getNode, listServers } from '@incus/db/repositories/nodes.repository.js';
+import { getNode, listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import {
   deleteStoragePool,
   findStoragePool,
@@ -11,12 +11,12 @@ import {
   setStoragePoolStatus,
   sharedPoolKeys,
   updateStoragePool,
-} from '@incus/db/repositories/storage-pools.repository.js';
+} from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { ClusteredPools } from '../../storage/clustered-pools.service.js';
-import { checkedPoolChange, checkNewPool, requireUnusedPool } from '../../storage/pool-checks.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
-import { type StorageDrivers, StorageDriversOf } from '../../storage/storage-drivers.js';
+import { ClusteredPools } from '../../storage/pools/clustered-pools.service.js';
+import { checkedPoolChange, checkNewPool, requireUnusedPool } from '../../storage/pools/pool-checks.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { type StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
 import { editOf, wantedConfig } from '../core/differences.js';
 import { deleted, edited, type Found, type Kind, type Outcome, posted, requireSame, requireSameOnMembers } from '../core/kind.js';
 import type { Scene } from '../core/scene.js';

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isLiveKey } from '@incus/api/instances/live-keys.js';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { getProfile, profileExists } from '@incus/db/repositories/profiles.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { getProfile, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { ConfigChecks } from '../../instances/admission/config-checks.js';
 import { DiskSizes } from '../../instances/guest/disk-sizes.js';
 import { InstanceProfileUsers } from '../../instances/update/profile-users.js';

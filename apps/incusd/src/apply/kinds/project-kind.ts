@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { findProject } from '@incus/db/repositories/projects.repository.js';
+import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { ProjectsService } from '../../projects/projects.service.js';
 import { editOf, wantedConfig } from '../core/differences.js';
 import { deleted, edited, type Found, type Kind, type Outcome, posted } from '../core/kind.js';

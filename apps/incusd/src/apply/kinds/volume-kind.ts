@@ -1,25 +1,25 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { withoutDependentKey } from '@incus/db/repositories/dependent-volumes.js';
-import { getNode, listServers } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volume-rows.js';
+import { withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { getNode, listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import {
   customVolumeUsers,
   deleteStorageVolume,
   insertStorageVolume,
   type StorageVolumeRecord,
   updateStorageVolume,
-} from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { checkFree, requestedContent } from '../../storage/custom-volumes.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
-import { type StorageDrivers, StorageDriversOf } from '../../storage/storage-drivers.js';
-import { checkVolumeChange, newVolumeConfig } from '../../storage/volume-checks.js';
+import { checkFree, requestedContent } from '../../storage/custom-volumes/custom-volumes.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { type StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
+import { checkVolumeChange, newVolumeConfig } from '../../storage/custom-volumes/volume-checks.js';
 import { editOf, wantedConfig } from '../core/differences.js';
 import { deleted, edited, type Found, type Kind, type Outcome, posted, requireSame } from '../core/kind.js';
 import { collectionUrl, objectUrl, withTarget } from '../core/object-names.js';

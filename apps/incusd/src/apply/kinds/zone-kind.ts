@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
-import { findZone, listZoneEntries } from '@incus/db/repositories/network-zones.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findZone, listZoneEntries } from '@incus/db/repositories/networks/network-zones.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { NetworkZonesService } from '../../networks/zones/network-zones.service.js';
 import { editOf, wantedConfig } from '../core/differences.js';

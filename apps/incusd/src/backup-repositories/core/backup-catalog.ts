@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { BackupRepositoryRecord } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Restic } from '@incus/drivers/restic/restic.js';
 import { listSnapshots, type ResticSnapshot } from '@incus/drivers/restic/restic-snapshots.js';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import type { Caller } from '../../access/caller.js';

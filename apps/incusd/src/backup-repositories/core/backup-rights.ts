@@ -1,15 +1,15 @@
 import { Fault } from '@incus/base/fault.js';
 import { repositoryAllowed, repositoryRefusal } from '@incus/api/projects/project-restrictions.js';
-import { type BackupRepositoryRecord, getBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
-import { findProject, getProject, listProjects } from '@incus/db/repositories/projects.repository.js';
+import { type BackupRepositoryRecord, getBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { findProject, getProject, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { demand, may } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { type ObjectRef, projectObject, SERVER } from '../../access/entitlements.js';
 import { seriesOf, type SubjectName } from './subjects.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 
 export const isAdministrator = (caller: Caller): boolean => may(caller, 'can_edit', SERVER);
 

@@ -6,7 +6,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { keepPolicyError } from '@incus/api/values/keep-policy.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { anything, type Check, inRange, isSize, isUuid, optional } from '@incus/api/values/value-checks.js';
-import type { BackupRepositoryRecord } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { RepositoryAccess } from '@incus/drivers/restic/restic.js';
 
 const isCertificate: Check = (value) => {

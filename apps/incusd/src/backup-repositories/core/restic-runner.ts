@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { withEnvironment } from '@incus/client/web/proxy.js';
-import type { BackupRepositoryRecord } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Restic } from '@incus/drivers/restic/restic.js';
 import { findRestic, type ResticProgram } from '@incus/drivers/restic/restic-program.js';

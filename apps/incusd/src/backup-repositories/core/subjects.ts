@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto';
 import type { BackupSubjectType } from '@incus/api/storage/backup-repository.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { backedUpIds } from '@incus/db/repositories/backup-jobs.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
-import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
+import { backedUpIds } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { View } from '@incus/db/store/store.js';
 import { link } from '../../access/caller.js';
 import { rootDisk } from '../../instances/core/device-selectors.js';
 import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
-import { dependentsOf, ownerOfDependent } from '@incus/db/repositories/dependent-volumes.js';
+import { dependentsOf, ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 
 /** How a backup names what it holds. */
 export interface SubjectName {

@@ -1,4 +1,4 @@
-import type { BackupRepositoryRecord } from '@incus/db/repositories/backup-repositories.repository.js';
+import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Restic } from '@incus/drivers/restic/restic.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';

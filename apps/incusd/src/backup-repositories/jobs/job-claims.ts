@@ -8,8 +8,8 @@ import {
   findBackupJob,
   listBackupJobs,
   updateBackupJob,
-} from '@incus/db/repositories/backup-jobs.repository.js';
-import { findBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
+} from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { findBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ClockOf } from '../../clock.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
-import type { BackupJobState } from '@incus/db/repositories/backup-jobs.repository.js';
+import type { BackupJobState } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { Seeded } from '../../../../../test/simulation/seeded.js';
-import { lastScheduledMs, nextScheduledMs } from '../../volumes/snapshots/snapshot-schedule.js';
+import { lastScheduledMs, nextScheduledMs } from '../../storage/snapshots/snapshot-schedule.js';
 import { isDue, type JobPlan, statusOf } from './job-plans.js';
 
 const at = (day: number, hour: number, minute = 0): number => new Date(2026, 0, day, hour, minute).getTime();

@@ -7,11 +7,11 @@ import {
   type BackupJobKind,
   type BackupJobState,
   listBackupJobs,
-} from '@incus/db/repositories/backup-jobs.repository.js';
-import { type BackupRepositoryRecord, listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
+} from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { type BackupRepositoryRecord, listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { isTimed, lastScheduledMs, nextScheduledMs } from '../../volumes/snapshots/snapshot-schedule.js';
+import { isTimed, lastScheduledMs, nextScheduledMs } from '../../storage/snapshots/snapshot-schedule.js';
 import { isGiven } from '../core/backup-rights.js';
 import { listSubjects, shownName, type Subject } from '../core/subjects.js';
 

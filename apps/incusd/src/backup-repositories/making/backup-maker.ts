@@ -1,7 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { changeIncomplete, findBackupRepository, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
+import {
+  changeIncomplete,
+  findBackupRepository,
+  setRepositoryDamage,
+} from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isReadable } from '@incus/drivers/restic/restore-volume.js';
 import { IncompleteSnapshot, type SavedSnapshot } from '@incus/drivers/restic/save-files.js';

@@ -4,7 +4,7 @@ import { isFalse } from '@incus/api/values/go-text.js';
 import { cleanMappedPages, hasChangedLittle, markChangedFiles } from '@incus/drivers/restic/changed-files.js';
 import { type FilesOrder, MissingParent, type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
-import { refOf } from '../../storage/volume-names.js';
+import { refOf } from '../../storage/core/volume-names.js';
 import { afterDraft, asDraft } from '../core/backup-labels.js';
 import type { Subject } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';

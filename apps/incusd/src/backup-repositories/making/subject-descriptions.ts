@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { dependentsOf } from '@incus/db/repositories/dependent-volumes.js';
-import { getStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { getStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { backupIndexYaml } from '@incus/drivers/documents/backup-index.js';
 import type { SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
@@ -10,10 +10,10 @@ import { InstancesService } from '../../instances/listing/instances.service.js';
 import { SpecBuilder } from '../../instances/spec/spec-builder.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { describeDependent } from '../../storage/dependents/dependent-archives.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
-import { describeVolume } from '../../storage/volume-backups/volume-backup-render.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { describeVolume } from '../../storage/volume-exports/volume-export-render.js';
 import { StoreOf } from '../../store.port.js';
-import type { UsablePool } from '../../volumes/usable-pool.js';
+import type { UsablePool } from '../../storage/core/usable-pool.js';
 import { labelsOf } from '../core/backup-labels.js';
 import { findSubject, seriesOf, shownName, type Subject } from '../core/subjects.js';
 

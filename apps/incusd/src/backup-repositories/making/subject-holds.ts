@@ -1,12 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { attachmentsOf, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { InstanceSnapshotKind } from '../../instances/snapshots/instance-snapshot-kind.js';
 import { RunningCopies } from '../../instances/snapshots/running-copies.js';
-import { VolumeTurns } from '../../storage/volume-turns.js';
+import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
 import { StoreOf } from '../../store.port.js';
 import type { Subject } from '../core/subjects.js';
 

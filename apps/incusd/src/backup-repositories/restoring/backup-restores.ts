@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { ReadIndex } from '@incus/drivers/documents/backup-index.js';
 import { readDocument } from '@incus/drivers/documents/read-document.js';
@@ -10,11 +10,11 @@ import { readIndex, restoreVolume } from '@incus/drivers/restic/restore-volume.j
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import { demandInProject } from '../../access/authorizer.js';
 import { type Caller, link } from '../../access/caller.js';
-import { BackupImportService } from '../../instances/backups/backup-import.service.js';
+import { InstanceImportService } from '../../instances/exports/instance-import.service.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
-import { VolumeImportService } from '../../storage/volume-backups/volume-import.service.js';
+import { VolumeImportService } from '../../storage/volume-exports/volume-import.service.js';
 import { StoreOf } from '../../store.port.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import { type Progress, progressOf } from '../core/work-order.js';
@@ -31,7 +31,7 @@ export class BackupRestores {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(OperationsService) private readonly operations: OperationsService,
-    @Inject(BackupImportService) private readonly instances: BackupImportService,
+    @Inject(InstanceImportService) private readonly instances: InstanceImportService,
     @Inject(VolumeImportService) private readonly volumes: VolumeImportService,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}

@@ -3,9 +3,9 @@ import { dependentDisks } from '@incus/api/devices/devices.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
-import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/dependent-volumes.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 

@@ -1,5 +1,5 @@
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { expand } from '@incus/db/repositories/instances.repository.js';
+import { expand } from '@incus/db/repositories/instances/instances.repository.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 
 /** Keys that could give it a network, keep it from being deleted, or make the daemon do more with it than one start. */

@@ -4,8 +4,8 @@ import { invalid } from '@incus/base/fault.js';
 import { joinHostPort, parseHostPort } from '@incus/base/host-port.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { peerFingerprint } from '@incus/cluster/runtime/transport/certificates.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { whileListening } from '../../cluster/join/reachability.js';
 
 const ANSWER_MS = 3_000;

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
 import { VOLUME_NAME } from '@incus/drivers/restic/volume-stage.js';
 import { Settings } from '../../config/settings.js';

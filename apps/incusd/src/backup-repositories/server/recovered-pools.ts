@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { shellCommand } from '@incus/base/shell-command.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
+import type { StoragePoolRecord } from '@incus/db/repositories/storage/storage-pools.repository.js';
 
 export type Pool = Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>;
 

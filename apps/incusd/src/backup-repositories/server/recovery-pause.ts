@@ -1,5 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
-import { isRecovering } from '@incus/db/repositories/backup-recovery.repository.js';
+import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /** For work that would take a half-recovered database for the whole. @throws Fault `conflict` */

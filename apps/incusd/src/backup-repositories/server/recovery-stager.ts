@@ -4,7 +4,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { BackupRecoveryPost, RecoveryNotices } from '@incus/api/storage/backup-recovery.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { restoreVolume } from '@incus/drivers/restic/restore-volume.js';
 import type { Caller } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';

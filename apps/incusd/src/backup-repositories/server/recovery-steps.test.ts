@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { Item, LostObject } from '@incus/db/repositories/backup-recovery.repository.js';
+import type { Item, LostObject } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { seriesOf } from '../core/subjects.js';
 import { configAt } from './recovered-members.js';
 import { creationConfig, poolProblems } from './recovered-pools.js';

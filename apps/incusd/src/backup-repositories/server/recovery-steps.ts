@@ -2,7 +2,7 @@
 import type { RecoveryStep } from '@incus/api/storage/backup-recovery.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { Item, LostObject, Recovery } from '@incus/db/repositories/backup-recovery.repository.js';
+import type { Item, LostObject, Recovery } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { seriesOf } from '../core/subjects.js';
 import { section } from './lost-content.js';
 

@@ -3,7 +3,7 @@ import { faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import type { RecoveryMember, RecoveryPlan, RecoveryPlanPost } from '@incus/api/storage/backup-recovery.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { listAuthGroups, updateAuthGroup } from '@incus/db/repositories/auth-groups.repository.js';
+import { listAuthGroups, updateAuthGroup } from '@incus/db/repositories/access/auth-groups.repository.js';
 import {
   deleteSomeRecoveryItems,
   findRecoveryItem,
@@ -13,11 +13,11 @@ import {
   type LostMember,
   type LostObject,
   updateRecoveryItem,
-} from '@incus/db/repositories/backup-recovery.repository.js';
-import { getBackupRepository, listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
-import { listServers } from '@incus/db/repositories/nodes.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/backups/backup-recovery.repository.js';
+import { getBackupRepository, listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { ALONE, type ThisMember, ThisMemberOf } from '../../member/this-member.js';

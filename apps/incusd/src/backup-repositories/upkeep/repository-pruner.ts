@@ -12,7 +12,7 @@ import type { WorkOrder } from '../core/work-order.js';
 import { BackupMaker } from '../making/backup-maker.js';
 import { refuseDuringRecovery } from '../server/recovery-pause.js';
 import { listJobPlans } from '../jobs/job-plans.js';
-import { changeIncomplete, findBackupRepository } from '@incus/db/repositories/backup-repositories.repository.js';
+import { changeIncomplete, findBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 
 /** Removes the backups that `backups.keep` does not keep, and frees their space. Those of objects that are gone stay. */
 @Injectable()

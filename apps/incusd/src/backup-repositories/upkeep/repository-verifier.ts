@@ -2,7 +2,11 @@ import { Inject, Injectable } from '@nestjs/common';
 import { notFound, publicMessageOf } from '@incus/base/fault.js';
 import type { BackupCheck, BackupRepositoryVerifyPost, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { findBackupRepository, type RepositoryDamage, setRepositoryDamage } from '@incus/db/repositories/backup-repositories.repository.js';
+import {
+  findBackupRepository,
+  type RepositoryDamage,
+  setRepositoryDamage,
+} from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { checkRepository, type Damage, dropDamagedData, forgetSnapshots, salvage } from '@incus/drivers/restic/restic-upkeep.js';
 import { isReadable } from '@incus/drivers/restic/restore-volume.js';
@@ -15,7 +19,7 @@ import type { WorkOrder } from '../core/work-order.js';
 import { TrialRestores } from '../restoring/trial-restores.js';
 import { SourceChecks } from './source-checks.js';
 import { Findings } from '../jobs/job-claims.js';
-import { listBackupJobs, updateBackupJob } from '@incus/db/repositories/backup-jobs.repository.js';
+import { listBackupJobs, updateBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 
 type Report = (check: BackupCheck) => void;
 

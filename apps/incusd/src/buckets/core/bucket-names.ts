@@ -1,14 +1,14 @@
 import { notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects.repository.js';
-import { type BucketName, type BucketRecord, findBucket } from '@incus/db/repositories/storage-buckets.repository.js';
-import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
+import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { type BucketName, type BucketRecord, findBucket } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
-import { customDiskName } from '../../storage/volume-names.js';
-import type { BackupPlace } from '../../volumes/backups/backup-files.js';
+import { customDiskName } from '../../storage/core/volume-names.js';
+import type { ExportPlace } from '../../storage/core/export-place.js';
 
 /** A bucket as a request names it. */
 export type NamedBucket = Pick<BucketName, 'pool' | 'name'>;
@@ -21,7 +21,7 @@ export const bucketRef = ({ project, name }: Omit<BucketName, 'pool'>): VolumeRe
   diskName: customDiskName(project, name),
 });
 
-export const bucketPlace = (bucket: BucketName): BackupPlace => `buckets/${bucket.pool}/${bucketRef(bucket).diskName}` as BackupPlace;
+export const bucketPlace = (bucket: BucketName): ExportPlace => `buckets/${bucket.pool}/${bucketRef(bucket).diskName}` as ExportPlace;
 
 /** @param below Segments that follow the bucket's address. */
 export const bucketEvent = (caller: Caller, action: string, bucket: BucketName, ...below: readonly string[]): AnnouncedEvent =>

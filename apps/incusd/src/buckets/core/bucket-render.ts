@@ -1,7 +1,7 @@
 import type { StorageBucket, StorageBucketBackup, StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
-import type { BackupRecord } from '@incus/db/repositories/backups.repository.js';
-import type { BucketName, BucketRecord } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { BackupRecord } from '@incus/db/repositories/storage/exports.repository.js';
+import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { may } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 

@@ -1,6 +1,6 @@
 import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { BucketName, BucketRecord } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Attributes } from '../objects/object-meta.js';
 import type { Content } from '../objects/object-staging.js';

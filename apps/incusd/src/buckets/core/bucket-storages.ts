@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
-import { KnownPools } from '../../storage/known-pools.js';
+import { KnownPools } from '../../storage/pools/known-pools.js';
 import type { BucketStorage } from './bucket-storage.js';
 import { GatewayBucketStorage } from './gateway-bucket-storage.js';
 import { LocalBucketStorage } from './local-bucket-storage.js';

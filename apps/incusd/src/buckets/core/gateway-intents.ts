@@ -2,10 +2,10 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import type { LocalStore, NotedIntent } from '@incus/db/local/local-store.js';
-import type { BucketName } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { BucketName } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { Log } from '../../log.js';
-import { KnownPools } from '../../storage/known-pools.js';
-import { Retries } from '../../storage/retries.js';
+import { KnownPools } from '../../storage/pools/known-pools.js';
+import { Retries } from '../../storage/core/retries.js';
 import { LocalStoreOf } from '../../store.port.js';
 import { type GatewayIntent, GatewaySettlement } from './gateway-settlement.js';
 

@@ -2,14 +2,19 @@ import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { listBucketKeys } from '@incus/db/repositories/storage-bucket-keys.repository.js';
-import { type BucketName, type BucketRecord, getBucketById, listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { listBucketKeys } from '@incus/db/repositories/storage/storage-bucket-keys.repository.js';
+import {
+  type BucketName,
+  type BucketRecord,
+  getBucketById,
+  listBuckets,
+} from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import type { GatewayBuckets, StoredBucket } from '@incus/drivers/storage/contract/buckets.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
-import { StorageDrivers, StorageDriversOf } from '../../storage/storage-drivers.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
 import { StoreOf } from '../../store.port.js';
 
 /** A change that may have reached the gateway. It has no secret key. */

@@ -3,13 +3,13 @@ import { Undo } from '@incus/base/undo.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { NotedIntent } from '@incus/db/local/local-store.js';
-import { type BucketName, type BucketRecord, findBucket } from '@incus/db/repositories/storage-buckets.repository.js';
+import { type BucketName, type BucketRecord, findBucket } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
-import { BackupFiles } from '../../volumes/backups/backup-files.js';
-import { IntentLog } from '../../volumes/intent-log.js';
+import { ExportFiles } from '../../storage/exports/export-files.js';
+import { IntentLog } from '../../storage/core/intent-log.js';
 import { bucketPlace, bucketRef } from './bucket-names.js';
 import type { BucketContent, BucketSpec, BucketStorage, Commit, KeyChange } from './bucket-storage.js';
 import { LocalBuckets } from './local-buckets.js';
@@ -29,7 +29,7 @@ export class LocalBucketStorage implements BucketStorage {
     @Inject(IntentLog) private readonly intents: IntentLog,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(LocalBuckets) private readonly local: LocalBuckets,
-    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
   ) {}
 
   start(): Promise<void> {

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { BucketName, BucketRecord } from '@incus/db/repositories/storage-buckets.repository.js';
+import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { ObjectStore } from '../objects/object-store.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { bucketRef } from './bucket-names.js';

@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import type { JoinedChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { type Attributes, attributesOf, type ObjectMeta, parseStored, type UploadInfo, UploadSchema } from './object-meta.js';

@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { MetaSchema, parseStored } from './object-meta.js';
 import { fileOf, META } from './object-names.js';

@@ -3,7 +3,7 @@ import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from 'node
 import { basename, dirname, join } from 'node:path';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { checkFormatFile, FORMAT_FILE } from '../../config/format-file.js';
 import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { BLOCK_BYTES, BucketSpace, chargeOf, measure } from './bucket-space.js';

@@ -2,7 +2,7 @@ import { constants, type Stats } from 'node:fs';
 import { type FileHandle, lstat, open, realpath } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 
 /** File access that follows no links. Tenants cannot create one, but a pool that was recovered or taken over may hold anything. */
 

@@ -1,6 +1,6 @@
 import { lstat, opendir } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { bytesOf } from '../protocol/s3-request.js';
 import { FOLDER_FILE, isMetaFile } from './object-names.js';
 

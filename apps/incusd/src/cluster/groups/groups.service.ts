@@ -15,8 +15,8 @@ import {
   projectsOfClusterGroup,
   renameClusterGroup,
   updateClusterGroup,
-} from '@incus/db/repositories/cluster-groups.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
+} from '@incus/db/repositories/cluster/cluster-groups.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { sees } from '../../access/rights.js';

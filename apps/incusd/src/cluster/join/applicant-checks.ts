@@ -3,12 +3,12 @@ import { instanceNameError } from '@incus/api/values/names.js';
 import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
 import { migrations } from '@incus/db/migrations/all.js';
 import { schemaVersion } from '@incus/db/migrations/migrate.js';
-import { listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import type { Application } from '../../member/joining-messages.js';
-import { DAEMON_VOLUME_KEYS } from '../../storage/daemon-storage-volumes.js';
+import { DAEMON_VOLUME_KEYS } from '../../storage/custom-volumes/daemon-storage-volumes.js';
 import { contentProblems, witnessProblems } from './content-problems.js';
 
 /** A larger clock difference would show in the timestamps that users see. */

@@ -1,13 +1,13 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
-import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
-import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
+import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { ApplicantContent } from '../../member/joining-messages.js';
-import { listBuckets } from '@incus/db/repositories/storage-buckets.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 
 /** For a standalone server, which owns everything in its database. */
 export function contentOf(view: View, { id, name }: { readonly id: number; readonly name: string }): ApplicantContent {

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { findJoinTokenOf } from '@incus/db/repositories/join-tokens.repository.js';
-import { listNetworks } from '@incus/db/repositories/networks.repository.js';
-import { listFormerNodes } from '@incus/db/repositories/former-nodes.repository.js';
+import { findJoinTokenOf } from '@incus/db/repositories/cluster/join-tokens.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
+import { listFormerNodes } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import {
   deleteNode,
   findNodeOfMember,
@@ -11,8 +11,8 @@ import {
   listNodes,
   type NodeRecord,
   nodesNow,
-} from '@incus/db/repositories/nodes.repository.js';
-import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
+} from '@incus/db/repositories/cluster/nodes.repository.js';
+import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { fingerprintOfPem, ServerCertificate } from '../../member/certificate.js';

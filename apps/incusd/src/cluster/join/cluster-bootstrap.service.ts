@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Undo } from '@incus/base/undo.js';
 import type { EtcdAccess } from '@incus/cluster/etcd/etcd-folder.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { becomeFirstNode } from '@incus/db/repositories/nodes.repository.js';
+import { becomeFirstNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';

@@ -1,11 +1,11 @@
 import { isTrue as isOn, quote } from '@incus/api/values/go-text.js';
-import { expand, findInstance } from '@incus/db/repositories/instances.repository.js';
-import { findNetworkAcl } from '@incus/db/repositories/network-acls.repository.js';
-import { findNetwork } from '@incus/db/repositories/networks.repository.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
-import { getProfile, profileExists } from '@incus/db/repositories/profiles.repository.js';
-import { effectiveProject, findProject } from '@incus/db/repositories/projects.repository.js';
-import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
+import { expand, findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNetworkAcl } from '@incus/db/repositories/networks/network-acls.repository.js';
+import { findNetwork } from '@incus/db/repositories/networks/networks.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { getProfile, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
+import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import type { ApplicantContent, ApplicantInstance } from '../../member/joining-messages.js';

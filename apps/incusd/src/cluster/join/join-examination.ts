@@ -5,7 +5,7 @@ import type { LocalStore } from '@incus/db/local/local-store.js';
 import { Settings } from '../../config/settings.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { HttpsListener } from '../../server/https-listener.js';
-import { type StorageDrivers, StorageDriversOf } from '../../storage/storage-drivers.js';
+import { type StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { backupProblems, lostPoolProblems, problemsHere, roomProblems } from './join-problems.js';
 import { whileListening, wordsFor } from './reachability.js';

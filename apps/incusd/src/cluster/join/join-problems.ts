@@ -4,12 +4,12 @@ import { isAbsolute, join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
 import { findNetworkType } from '@incus/drivers/network/registry.js';
-import type { StorageDrivers } from '../../storage/storage-drivers.js';
+import type { StorageDrivers } from '../../storage/pools/storage-drivers.js';
 import type { Paths } from '../../config/settings.js';
 import type { Examination } from '../../member/joining-messages.js';
 import type { OwnParts } from './own-parts.js';
 import { whyUnreachable } from './reachability.js';
-import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
+import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /** The initial size of the cluster log. The database and one snapshot of it need space, too. */

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
-import { joinNetworks } from '@incus/db/repositories/networks.repository.js';
-import { joinPools, listStoragePools, setPoolMemberCreated } from '@incus/db/repositories/storage-pools.repository.js';
+import { joinNetworks } from '@incus/db/repositories/networks/networks.repository.js';
+import { joinPools, listStoragePools, setPoolMemberCreated } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type MemberContent, putOwnContent } from '@incus/db/transfer/member-content.js';
 import { InstanceRecovery } from '../../instances/startup/instance-recovery.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
-import { PoolsReconciler } from '../../storage/pools.reconciler.js';
+import { PoolsReconciler } from '../../storage/pools/pools.reconciler.js';
 import { StoreOf } from '../../store.port.js';
 import type { OwnParts } from './own-parts.js';
 

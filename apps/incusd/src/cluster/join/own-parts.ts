@@ -1,7 +1,7 @@
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { MEMBER_POOL_KEYS } from '@incus/api/storage/storage-pool.js';
-import { listStoragePools, type StoragePoolRecord } from '@incus/db/repositories/storage-pools.repository.js';
+import { listStoragePools, type StoragePoolRecord } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
 

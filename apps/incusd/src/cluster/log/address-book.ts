@@ -1,7 +1,7 @@
 import type { LogFormerPeer, LogPeer } from '@incus/cluster/ports/replicated-log.js';
 import type { GivenUp, LocalStore } from '@incus/db/local/local-store.js';
-import { type FormerNode, listFormerNodes } from '@incus/db/repositories/former-nodes.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
+import { type FormerNode, listFormerNodes } from '@incus/db/repositories/cluster/former-nodes.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
 import { farewellTo, formerNodeOf } from './farewell.js';

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { LocalStore, RaftMove } from '@incus/db/local/local-store.js';
-import { rememberFormerNode } from '@incus/db/repositories/former-nodes.repository.js';
-import { findNodeOfMember, forgetIdentities, moveNode } from '@incus/db/repositories/nodes.repository.js';
+import { rememberFormerNode } from '@incus/db/repositories/cluster/former-nodes.repository.js';
+import { findNodeOfMember, forgetIdentities, moveNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
 import { formerNodeOf } from './farewell.js';

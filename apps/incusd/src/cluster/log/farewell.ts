@@ -1,7 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import type { LogFormerPeer, LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { GivenUp } from '@incus/db/local/local-store.js';
-import type { FormerNode } from '@incus/db/repositories/former-nodes.repository.js';
+import type { FormerNode } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
 import { everyRound } from '../../member/rounds.js';

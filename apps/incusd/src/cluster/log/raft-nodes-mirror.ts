@@ -1,6 +1,6 @@
 import { messageOf } from '@incus/base/fault.js';
 import { type LocalStore, RAFT_ROLES, type RaftNode, type RaftRole } from '@incus/db/local/local-store.js';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
 import type { ThisMember } from '../../member/this-member.js';

@@ -1,6 +1,6 @@
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
 import { handOver } from './hand-over.js';

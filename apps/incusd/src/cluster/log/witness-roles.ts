@@ -1,6 +1,6 @@
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { MemberFacts } from './voter-choice.js';
 
 /** A transfer holds up all changes until the new leader has caught up, so it must be at most this many entries behind. */

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findClusterCertificate } from '@incus/db/repositories/cluster-certificate.repository.js';
+import { findClusterCertificate } from '@incus/db/repositories/cluster/cluster-certificate.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { ServerCertificate, type ShownCertificate } from '../../member/certificate.js';

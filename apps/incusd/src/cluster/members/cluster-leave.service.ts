@@ -7,7 +7,7 @@ import { lifecycleEvent } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { HttpsListener } from '../../server/https-listener.js';
-import { PoolsReconciler } from '../../storage/pools.reconciler.js';
+import { PoolsReconciler } from '../../storage/pools/pools.reconciler.js';
 import { StoreOf } from '../../store.port.js';
 import { dropFormerSettings } from './former-settings.js';
 import { CertificateInstaller } from './certificate-installer.js';

@@ -1,8 +1,8 @@
 import { quote } from '@incus/api/values/go-text.js';
-import { findInheritance, inheritCopy, type Switch } from '@incus/db/repositories/failovers.repository.js';
-import { patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { planReplication, replicatedInstances, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import { findInheritance, inheritCopy, type Switch } from '@incus/db/repositories/replication/failovers.repository.js';
+import { patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { planReplication, replicatedInstances, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 

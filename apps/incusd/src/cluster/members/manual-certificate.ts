@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 
 /** The next check of the ACME certificate would undo a replacement by hand. @throws Fault `invalid` */

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { healthOf } from './member-health.js';
 import { logAddressFor } from '../log/member-log.js';
 

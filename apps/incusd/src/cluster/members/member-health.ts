@@ -1,5 +1,5 @@
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 
 export interface Health {
   readonly status: 'Online' | 'Offline' | 'Evacuated' | 'Evacuating' | 'Restoring';

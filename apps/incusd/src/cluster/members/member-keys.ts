@@ -1,11 +1,11 @@
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { listNetworks } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
 import { MEMBER_POOL_KEYS } from '@incus/api/storage/storage-pool.js';
-import { listStoragePools } from '@incus/db/repositories/storage-pools.repository.js';
+import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
-import { listServers } from '@incus/db/repositories/nodes.repository.js';
+import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { ThisMember } from '../../member/this-member.js';
 
 /** The member-specific keys of pools and networks, for which a joining server is asked. A witness has none, so it takes a server's. */

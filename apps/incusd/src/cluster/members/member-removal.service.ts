@@ -3,7 +3,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { rememberFormerNode } from '@incus/db/repositories/former-nodes.repository.js';
+import { rememberFormerNode } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import {
   deleteNode,
   getNode,
@@ -12,11 +12,11 @@ import {
   listServers,
   type NodeRecord,
   UNSAVED_DATA,
-} from '@incus/db/repositories/nodes.repository.js';
-import { bequeathRemoteVolumes } from '@incus/db/repositories/remote-volumes.js';
+} from '@incus/db/repositories/cluster/nodes.repository.js';
+import { bequeathRemoteVolumes } from '@incus/db/repositories/storage/remote-volumes.js';
 import type { Store } from '@incus/db/store/store.js';
 import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { Log } from '../../log.js';

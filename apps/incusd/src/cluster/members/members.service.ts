@@ -4,7 +4,7 @@ import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ClusterMember, ClusterMemberPut } from '@incus/api/cluster/cluster.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import { renameOrigin } from '@incus/db/repositories/evacuation-origins.repository.js';
+import { renameOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import {
   findNode,
   getNode,
@@ -14,9 +14,9 @@ import {
   type NodeRecord,
   renameNode,
   updateNode,
-} from '@incus/db/repositories/nodes.repository.js';
+} from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { StoreOf } from '../../store.port.js';

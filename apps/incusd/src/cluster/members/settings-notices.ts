@@ -1,9 +1,9 @@
 /** Tells the operator what a member loses by its removal, with the commands that restore it. */
 import { shellCommand } from '@incus/base/shell-command.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { GroupRole } from '@incus/db/repositories/auth-groups.repository.js';
-import { instancesAwayFrom } from '@incus/db/repositories/evacuation-origins.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { GroupRole } from '@incus/db/repositories/access/auth-groups.repository.js';
+import { instancesAwayFrom } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { MemberSettings, SkippedGroups } from '@incus/db/transfer/member-settings.js';
 import { WITNESS_ROLE } from '@incus/api/cluster/witness.js';

@@ -3,7 +3,7 @@ import { StatusCode } from '@incus/api/values/envelope.js';
 import type { Event } from '@incus/api/server/event.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { notFound } from '@incus/base/fault.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { PeerOperations } from './peer-operations.js';
 
 const node = { id: 3, name: 'm3' } as NodeRecord;

@@ -2,7 +2,7 @@ import { isFinalStatus, StatusCode, STATUS_NAMES } from '@incus/api/values/envel
 import type { Event } from '@incus/api/server/event.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { Fault } from '@incus/base/fault.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 
 /** The operations of a member that is silent for longer count as failed. */
 const PATIENCE_MS = 5_000;

@@ -1,8 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listFormerNodes, rememberFormerNode } from '@incus/db/repositories/former-nodes.repository.js';
-import { findNodeById, listNodes, type NodeIdentity, type NodeRecord, renewLogMember } from '@incus/db/repositories/nodes.repository.js';
+import { listFormerNodes, rememberFormerNode } from '@incus/db/repositories/cluster/former-nodes.repository.js';
+import {
+  findNodeById,
+  listNodes,
+  type NodeIdentity,
+  type NodeRecord,
+  renewLogMember,
+} from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';

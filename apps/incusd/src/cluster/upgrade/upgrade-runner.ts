@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { UpgradeCommand } from '@incus/api/cluster/upgrade.js';
-import { inspectProcess, isRunning, startDetached } from '@incus/drivers/host/detached.js';
+import { inspectProcess, isRunning, startDetached } from '@incus/drivers/host/kernel/detached.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 

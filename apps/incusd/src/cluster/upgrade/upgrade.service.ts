@@ -3,7 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { UpgradeMember, UpgradeState } from '@incus/api/cluster/upgrade.js';
 import { releaseOfSchema } from '@incus/api/server/release.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { waitsForOperator } from '@incus/db/store/schema-upgrade.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

@@ -3,7 +3,7 @@ import type { AuditEntry } from '@incus/api/access/audit.js';
 import type { Event, EventLogging } from '@incus/api/server/event.js';
 import { listItems } from '@incus/api/values/go-text.js';
 import { type LoggingSettings, loggingTargets } from '@incus/api/server/logging-config.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { serviceClient } from '../../config/outgoing-calls.js';
 import { Settings } from '../../config/settings.js';

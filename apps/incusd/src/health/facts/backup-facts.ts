@@ -1,10 +1,10 @@
 /** The state of the backups in repositories. It only reads the database, so it also covers the objects on offline members. */
 import type { BackupJob } from '@incus/api/storage/backup-repository.js';
-import { listBackupRepositories } from '@incus/db/repositories/backup-repositories.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type JobPlan, listJobPlans, statusOf } from '../../backup-repositories/jobs/job-plans.js';
 

@@ -1,7 +1,7 @@
 /** Everything that a health report is computed from. Times are in milliseconds since 1970, by the clock of the member that asks. */
 import type { InstanceReplication } from '@incus/api/instances/replication.js';
-import type { NodeState } from '@incus/db/repositories/nodes.repository.js';
-import type { WarningRecord } from '@incus/db/repositories/warnings.repository.js';
+import type { NodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { WarningRecord } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Breach } from '@incus/scheduler/layout.js';
 import type { MemberFacts } from '../../member/member-facts.js';
 import type { BackupFacts } from './backup-facts.js';

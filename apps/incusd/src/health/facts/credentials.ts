@@ -1,8 +1,8 @@
 import { X509Certificate } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
-import { listAuthTokens } from '@incus/db/repositories/auth-tokens.repository.js';
-import { listCertificates } from '@incus/db/repositories/certificates.repository.js';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { listAuthTokens } from '@incus/db/repositories/access/auth-tokens.repository.js';
+import { listCertificates } from '@incus/db/repositories/access/certificates.repository.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ServerCertificate } from '../../member/certificate.js';

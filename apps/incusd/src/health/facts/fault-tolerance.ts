@@ -1,6 +1,6 @@
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 
 /** How many more members may fail at once without loss of the quorum; negative without one. A member with a full disk stores nothing. */
 export function faultTolerance(

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
+import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';

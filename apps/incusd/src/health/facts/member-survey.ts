@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
-import { type NodeRecord, nodesNow } from '@incus/db/repositories/nodes.repository.js';
+import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MembersService } from '../../cluster/members/members.service.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { isScheduled, lastScheduledMs, minuteOf } from '../../volumes/snapshots/snapshot-schedule.js';
+import { isScheduled, lastScheduledMs, minuteOf } from '../../storage/snapshots/snapshot-schedule.js';
 import { overdueSince } from './overdue.js';
 
 const at = (day: number, hour: number, minute = 0): number => new Date(2027, 2, day, hour, minute).getTime();

@@ -1,5 +1,5 @@
 import { expiryAfter, expiryError } from '@incus/api/values/expiry.js';
-import { lastScheduledMs } from '../../volumes/snapshots/snapshot-schedule.js';
+import { lastScheduledMs } from '../../storage/snapshots/snapshot-schedule.js';
 
 /** Scheduled snapshots are taken one after the other, so one may be this late. */
 const GRACE_MS = 15 * 60_000;

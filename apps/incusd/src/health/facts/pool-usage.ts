@@ -2,9 +2,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { PoolResources } from '@incus/drivers/storage/contract/pools.js';
 import type { PoolFacts } from '../../member/member-facts.js';
-import { KnownPools } from '../../storage/known-pools.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
-import type { UsablePool } from '../../volumes/usable-pool.js';
+import { KnownPools } from '../../storage/pools/known-pools.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import type { UsablePool } from '../../storage/core/usable-pool.js';
 import { PROBE_MS } from './patience.js';
 import { Probes } from './probes.js';
 

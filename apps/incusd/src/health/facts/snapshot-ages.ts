@@ -8,9 +8,9 @@ import type { OverdueSnapshot, WorkloadFacts } from '../../member/member-facts.j
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { VolumeSnapshotKind } from '../../storage/volume-snapshots/volume-snapshot-kind.js';
 import { StoreOf } from '../../store.port.js';
-import { isAllowed } from '../../volumes/restrictions.js';
-import type { SnapshotKind, SnapshotOwner } from '../../volumes/snapshots/snapshot-kind.js';
-import { isTimed } from '../../volumes/snapshots/snapshot-schedule.js';
+import { isAllowed } from '../../storage/core/restrictions.js';
+import type { SnapshotKind, SnapshotOwner } from '../../storage/snapshots/snapshot-kind.js';
+import { isTimed } from '../../storage/snapshots/snapshot-schedule.js';
 import { overdueSince, type Scheduled } from './overdue.js';
 
 /** Other requests get their turn in between. */

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { InstanceAclsReconciler } from '../../instances/update/instance-acls.reconciler.js';
 import type { WorkloadFacts } from '../../member/member-facts.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
-import { PoolsReconciler } from '../../storage/pools.reconciler.js';
+import { PoolsReconciler } from '../../storage/pools/pools.reconciler.js';
 import { InstanceTroubles } from './instance-troubles.js';
 import { PoolUsage } from './pool-usage.js';
 import { SnapshotAges } from './snapshot-ages.js';

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
-import { type AuthLoginRecord, findAuthLogin } from '@incus/db/repositories/auth-logins.repository.js';
+import { type AuthLoginRecord, findAuthLogin } from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Identity } from '../../access/caller.js';
 import { TlsConnections } from '../../access/tls-connections.js';

@@ -1,5 +1,5 @@
 import { createHmac, createPrivateKey, randomBytes, timingSafeEqual } from 'node:crypto';
-import { useChallenge } from '@incus/db/repositories/auth-passkeys.repository.js';
+import { useChallenge } from '@incus/db/repositories/access/auth-passkeys.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
 import type { ServerCertificate } from '../../member/certificate.js';
 

@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listAuthGroups } from '@incus/db/repositories/auth-groups.repository.js';
-import type { Holder } from '@incus/db/repositories/auth-holders.js';
-import { type AuthLoginRecord, findAuthLogin } from '@incus/db/repositories/auth-logins.repository.js';
-import { certificateExists, getCertificate } from '@incus/db/repositories/certificates.repository.js';
+import { listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
+import type { Holder } from '@incus/db/repositories/access/auth-holders.js';
+import { type AuthLoginRecord, findAuthLogin } from '@incus/db/repositories/access/auth-logins.repository.js';
+import { certificateExists, getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { may } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';

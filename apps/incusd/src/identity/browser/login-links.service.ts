@@ -9,7 +9,7 @@ import {
   findAuthLogin,
   findAuthLoginLink,
   insertAuthLoginLink,
-} from '@incus/db/repositories/auth-logins.repository.js';
+} from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { HttpsListener } from '../../server/https-listener.js';

@@ -5,16 +5,16 @@ import type { AuthLogin } from '@incus/api/access/auth-login.js';
 import { loginLifetimeMs } from '@incus/api/access/login-lifetime.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { Holder } from '@incus/db/repositories/auth-holders.js';
+import type { Holder } from '@incus/db/repositories/access/auth-holders.js';
 import {
   type AuthLoginRecord,
   deleteAuthLogin,
   findAuthLogin,
   insertAuthLogin,
   listAuthLogins,
-} from '@incus/db/repositories/auth-logins.repository.js';
-import { passkeysOf } from '@incus/db/repositories/auth-passkeys.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+} from '@incus/db/repositories/access/auth-logins.repository.js';
+import { passkeysOf } from '@incus/db/repositories/access/auth-passkeys.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { TrustStore } from '../../access/trust.js';
 import { lifecycleEvent } from '../../events/event-hub.js';

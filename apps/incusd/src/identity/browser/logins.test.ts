@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { SignJWT } from 'jose';
 import type { AuditEntry, AuditRecord } from '@incus/api/access/audit.js';
 import type { AuthLogin, AuthLoginLink, AuthLoginLinksPost } from '@incus/api/access/auth-login.js';
-import { LINKS_MAX } from '@incus/db/repositories/auth-logins.repository.js';
+import { LINKS_MAX } from '@incus/db/repositories/access/auth-logins.repository.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { LoginBrowser } from '../../../../../test/fixtures/login-browser.js';
 import { until } from '../../../../../test/fixtures/until.js';

@@ -7,7 +7,7 @@ import { withoutBrackets } from '@incus/base/host-port.js';
 import type { AuthPasskey, AuthPasskeysPost } from '@incus/api/access/auth-login.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { Holder } from '@incus/db/repositories/auth-holders.js';
+import type { Holder } from '@incus/db/repositories/access/auth-holders.js';
 import {
   type AuthPasskeyRecord,
   deleteAuthPasskey,
@@ -16,8 +16,8 @@ import {
   listAuthPasskeys,
   noteAuthPasskeyUse,
   passkeysOf,
-} from '@incus/db/repositories/auth-passkeys.repository.js';
-import { getCertificate } from '@incus/db/repositories/certificates.repository.js';
+} from '@incus/db/repositories/access/auth-passkeys.repository.js';
+import { getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';

@@ -1,7 +1,7 @@
 import { TLSSocket } from 'node:tls';
 import { createParamDecorator, type ExecutionContext } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { AuthLoginRecord } from '@incus/db/repositories/auth-logins.repository.js';
+import type { AuthLoginRecord } from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { identityShown } from '../../access/credentials.js';
 import { type AuditNote, noteForAudit } from '../../http/audit-notes.js';

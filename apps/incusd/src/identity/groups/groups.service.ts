@@ -17,11 +17,11 @@ import {
   renameAuthGroup,
   ROLE_TYPES,
   updateAuthGroup,
-} from '@incus/db/repositories/auth-groups.repository.js';
-import { forgetUsersWithoutGroup } from '@incus/db/repositories/auth-holders.js';
-import { listAuthTokens } from '@incus/db/repositories/auth-tokens.repository.js';
-import { getCertificate, listCertificates } from '@incus/db/repositories/certificates.repository.js';
-import { readServerConfig, writeServerConfig } from '@incus/db/repositories/server-config.repository.js';
+} from '@incus/db/repositories/access/auth-groups.repository.js';
+import { forgetUsersWithoutGroup } from '@incus/db/repositories/access/auth-holders.js';
+import { listAuthTokens } from '@incus/db/repositories/access/auth-tokens.repository.js';
+import { getCertificate, listCertificates } from '@incus/db/repositories/access/certificates.repository.js';
+import { readServerConfig, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, limitsOf } from '../../access/caller.js';
 import { type Role, ROLES } from '../../access/entitlements.js';

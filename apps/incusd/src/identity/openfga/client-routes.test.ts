@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { OpenFgaServer } from '../../../../../test/fixtures/openfga-server.js';
 import { until } from '../../../../../test/fixtures/until.js';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { ServiceClient } from '@incus/client/web/service-client.js';
-import { completeJoin, insertJoiningNode } from '@incus/db/repositories/nodes.repository.js';
+import { completeJoin, insertJoiningNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { type Answer, DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { type OidcServer, startOidcProvider } from '../../../../../test/fixtures/oidc-provider.js';
 import { OpenFgaServer, type Tuple } from '../../../../../test/fixtures/openfga-server.js';

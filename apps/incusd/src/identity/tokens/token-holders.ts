@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { type AuthTokenRecord, noteAuthTokenUse } from '@incus/db/repositories/auth-tokens.repository.js';
+import { type AuthTokenRecord, noteAuthTokenUse } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Identity, RolesOfGroups } from '../../access/caller.js';
 import type { GroupRights } from '../../access/group-rights.js';

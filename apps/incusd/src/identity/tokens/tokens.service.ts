@@ -4,14 +4,14 @@ import { invalid } from '@incus/base/fault.js';
 import type { AuthToken, AuthTokenSecret, AuthTokensPost } from '@incus/api/access/auth-token.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import { expiryAfter } from '@incus/api/values/expiry.js';
-import { type AuthGroupRecord, listAuthGroups } from '@incus/db/repositories/auth-groups.repository.js';
+import { type AuthGroupRecord, listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
 import {
   type AuthTokenRecord,
   deleteAuthToken,
   getAuthToken,
   insertAuthToken,
   listAuthTokens,
-} from '@incus/db/repositories/auth-tokens.repository.js';
+} from '@incus/db/repositories/access/auth-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';

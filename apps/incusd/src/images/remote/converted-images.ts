@@ -5,7 +5,7 @@
  */
 import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import { SOURCE_DIGEST } from '@incus/api/images/oci-reference.js';
-import { type ImageRecord, listImages } from '@incus/db/repositories/images.repository.js';
+import { type ImageRecord, listImages } from '@incus/db/repositories/images/images.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { hasRuntimeConfig } from '@incus/drivers/image/packing/image-metadata.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';

@@ -5,9 +5,9 @@ import { architectureOf, architectureOfNode } from '@incus/api/values/architectu
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
-import { nodesNow } from '@incus/db/repositories/nodes.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';

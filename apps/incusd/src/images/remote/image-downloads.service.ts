@@ -1,7 +1,7 @@
 import { unescape } from 'node:querystring';
 import { Inject, Injectable } from '@nestjs/common';
 import { unverifiedDownloadsAllowed } from '@incus/api/projects/project-restrictions.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { architectureId, architectureOfNode, supportedArchitectures } from '@incus/api/values/architecture.js';
@@ -18,9 +18,9 @@ import {
   type ImageRecord,
   insertImage,
   updateImageOrigin,
-} from '@incus/db/repositories/images.repository.js';
-import { imageBudgetOf } from '@incus/db/repositories/project-contents.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+} from '@incus/db/repositories/images/images.repository.js';
+import { imageBudgetOf } from '@incus/db/repositories/projects/project-contents.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';

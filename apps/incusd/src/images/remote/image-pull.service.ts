@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
-import { getImage, type ImageRecord, updateImage } from '@incus/db/repositories/images.repository.js';
+import { getImage, type ImageRecord, updateImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';

@@ -6,7 +6,7 @@ import type { Operation as OperationRecord } from '@incus/api/server/operation.j
 import { uploadImage } from '@incus/client/image-transfer.js';
 import { IncusClient, path } from '@incus/client/incus-client.js';
 import { WebTransport } from '@incus/client/web/web-transport.js';
-import { getImage } from '@incus/db/repositories/images.repository.js';
+import { getImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';

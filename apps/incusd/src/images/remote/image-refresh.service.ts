@@ -10,9 +10,9 @@ import {
   inheritImage,
   listAutoUpdatedImages,
   membersOfImage,
-} from '@incus/db/repositories/images.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+} from '@incus/db/repositories/images/images.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { insertProject } from '@incus/db/repositories/projects.repository.js';
+import { insertProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { archive, ImagesSlice, METADATA, sha256, unified } from '../../../../../test/fixtures/images-slice.js';
 import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { StreamTree } from '../../../../../test/fixtures/stream-server.js';

@@ -9,7 +9,7 @@ import { DirectServer } from './direct-server.js';
 import { IncusServer } from './incus-server.js';
 import type { RemotePlace, RemoteServer } from './remote-server.js';
 import { StreamsServer } from './streams-server.js';
-import { requireImageServer } from '../../volumes/outgoing-connections.js';
+import { requireImageServer } from '../../storage/migration/outgoing-connections.js';
 import { parseRegistry } from '@incus/api/images/oci-reference.js';
 import { withEnvironment } from '@incus/client/web/proxy.js';
 import { Settings } from '../../config/settings.js';

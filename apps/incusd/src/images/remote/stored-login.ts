@@ -1,5 +1,5 @@
 import { type ImageUpdateSource, withoutCredentials } from '@incus/api/images/image-updates.js';
-import { listImages } from '@incus/db/repositories/images.repository.js';
+import { listImages } from '@incus/db/repositories/images/images.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /**

@@ -10,12 +10,12 @@ import { keysOfType, validateInstanceConfig, yamlDocuments } from '@incus/api/in
 import { changedValues } from '@incus/api/values/stored-values.js';
 import { readDocument, SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
 import { READERS } from '@incus/drivers/documents/readers.js';
-import { rawRules, rulesError } from '@incus/drivers/host/apparmor.js';
+import { rawRules, rulesError } from '@incus/drivers/host/kernel/apparmor.js';
 import { canCheckRawConfig } from '@incus/drivers/instance/capabilities/raw-config.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { initialVariables } from '@incus/drivers/instance/uefi/initial-variables.js';
-import { networkTypeOf } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { networkTypeOf } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { requireReplicationKnown } from '@incus/db/repositories/admission/replication-rules.js';
 import { namedAcls } from '../../networks/rules/named-acls.js';
 import { Settings } from '../../config/settings.js';

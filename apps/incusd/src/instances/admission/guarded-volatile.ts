@@ -4,7 +4,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { allowedGroups, forbiddenVolatile } from '@incus/api/projects/project-restrictions.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
-import type { ProjectRecord } from '@incus/db/repositories/projects.repository.js';
+import type { ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
 

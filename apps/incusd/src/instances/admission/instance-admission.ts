@@ -5,8 +5,8 @@ import { requireInstanceAllowed } from '@incus/db/repositories/admission/admissi
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { type ArrivingName, requireVolumes } from '@incus/db/repositories/admission/volume-claims.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { ConfigChecks } from './config-checks.js';
 import { refuseVolatile } from './guarded-volatile.js';

@@ -5,7 +5,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
 import { type Project, World } from '../../../../../test/fixtures/admission/world.js';
-import { DescriptionKeeper } from '../backups/description-keeper.js';
+import { DescriptionKeeper } from '../exports/description-keeper.js';
 
 /** Values that an earlier version stored and this version would refuse must not block any operation on their object. */
 

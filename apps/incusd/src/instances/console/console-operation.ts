@@ -1,4 +1,4 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { OperationsService } from '../../operations/operations.service.js';
 import type { SecretSockets } from '../../operations/secret-sockets.js';
 import { resourcesOf } from '../core/instance-resources.js';

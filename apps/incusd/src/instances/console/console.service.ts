@@ -3,7 +3,7 @@ import { invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceConsoleControl, InstanceConsolePost } from '@incus/api/instances/instance-console.js';
 import type { ConsoleSession } from '@incus/drivers/instance/sessions.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { WebSocket } from 'ws';
 import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';

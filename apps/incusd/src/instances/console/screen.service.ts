@@ -3,7 +3,7 @@ import { Fault, invalid } from '@incus/base/fault.js';
 import type { InstanceDriver } from '@incus/drivers/instance/driver.js';
 import { type GraphicalConsole, hasScreen } from '@incus/drivers/instance/capabilities/graphical-console.js';
 import { receiveStream, sendStream } from '@incus/drivers/instance/socket-stream.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { WebSocket } from 'ws';
 import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';

@@ -1,4 +1,4 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { InstanceRef } from '@incus/drivers/instance/driver.js';
 import { instanceKey } from '../../access/qualified-names.js';
 

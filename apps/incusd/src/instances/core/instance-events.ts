@@ -1,4 +1,4 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';

@@ -1,5 +1,5 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { port } from '../../port.js';
 

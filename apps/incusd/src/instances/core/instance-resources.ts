@@ -1,4 +1,4 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { link } from '../../access/caller.js';
 
 /** The `resources` of an operation on one instance. */

@@ -3,9 +3,9 @@ import { conflict, Fault } from '@incus/base/fault.js';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
-import { type DiskReader, NbdLock } from '../../volumes/nbd-lock.js';
+import { type DiskReader, NbdLock } from '../../storage/core/nbd-lock.js';
 import type { Trial } from './trial.js';
 
 interface Running {

@@ -1,6 +1,6 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { isHeldByAnother } from '@incus/db/repositories/nic-addresses.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { isHeldByAnother } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /** Volatile keys by which guests, networks and clients tell one instance from another. */

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
 import { randomName } from './random-name.js';

@@ -1,12 +1,12 @@
 import { Injectable } from '@nestjs/common';
 import { architectureId, architectureOf, supportedArchitectures } from '@incus/api/values/architecture.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import { countInstancesByMember } from '@incus/db/repositories/cluster-groups.repository.js';
-import { listNetworks } from '@incus/db/repositories/networks.repository.js';
-import { listNodes, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject, findProject } from '@incus/db/repositories/projects.repository.js';
-import { poolsByMember } from '@incus/db/repositories/storage-pools.repository.js';
-import { membersWarning } from '@incus/db/repositories/warnings.repository.js';
+import { countInstancesByMember } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { poolsByMember } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { membersWarning } from '@incus/db/repositories/server/warnings.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Labelled } from '@incus/scheduler/layout.js';
 import { type Candidate, networkKey, type Wish } from '@incus/scheduler/placement.js';
@@ -14,7 +14,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { devicesOfType } from './device-selectors.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 
 /** The cluster group that a client placed an instance in. Automatic moves keep the instance in that group. */
 export const GROUP_KEY = 'volatile.cluster.group';

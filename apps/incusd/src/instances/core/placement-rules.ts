@@ -4,11 +4,11 @@
  */
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { isRecovering } from '@incus/db/repositories/backup-recovery.repository.js';
-import { instancesWithKey } from '@incus/db/repositories/instances-by-key.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
+import { instancesWithKey } from '@incus/db/repositories/instances/instances-by-key.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Labelled, labelledOf, Layout } from '@incus/scheduler/layout.js';
 

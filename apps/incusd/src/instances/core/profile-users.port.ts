@@ -1,5 +1,5 @@
 import type { ProfilePut } from '@incus/api/projects/profile.js';
-import type { ProfileRecord } from '@incus/db/repositories/profiles.repository.js';
+import type { ProfileRecord } from '@incus/db/repositories/projects/profiles.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { port } from '../../port.js';
 

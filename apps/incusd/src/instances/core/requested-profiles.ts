@@ -1,6 +1,6 @@
 import { invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { getProfileDefinition, type ProfileDefinition, profileExists } from '@incus/db/repositories/profiles.repository.js';
+import { getProfileDefinition, type ProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /**

@@ -1,6 +1,6 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { instanceKey } from '../../access/qualified-names.js';
-import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { rootDisk } from './device-selectors.js';
 
 /** The volume behind the root disk of an instance. @throws Fault `invalid` unless there is exactly one root disk */

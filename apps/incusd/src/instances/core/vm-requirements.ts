@@ -1,6 +1,6 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isWindows } from '@incus/api/instances/vm-hardware.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { firmwareKind } from '@incus/drivers/instance/qemu/firmware/firmware.js';
 
 /** Names of checks of `incus admin doctor`. */

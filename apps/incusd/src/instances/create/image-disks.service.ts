@@ -9,8 +9,8 @@ import { demandInProject } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
 import { stepProgress } from '../../operations/step-progress.js';
-import { StorageVolumesService } from '../../storage/storage-volumes.service.js';
-import { VolumeImportService } from '../../storage/volume-backups/volume-import.service.js';
+import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
+import { VolumeImportService } from '../../storage/volume-exports/volume-import.service.js';
 
 /** The boot disk is the first. */
 const deviceName = (index: number): string => `image-disk${index + 2}`;

@@ -7,7 +7,7 @@ import type { Caller } from '../../access/caller.js';
 import { ImageSource, isRemote, type SourceImage } from '../../images/image-source.port.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { PendingNames } from '../core/pending-names.js';
 import { CreatePlanner } from './create-planner.js';

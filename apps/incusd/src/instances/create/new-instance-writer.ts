@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { getInstance, insertInstance } from '@incus/db/repositories/instances.repository.js';
+import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { getInstance, insertInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { InstanceDevices } from '../devices/instance-devices.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { requireNewPlacement } from '../core/placement-rules.js';

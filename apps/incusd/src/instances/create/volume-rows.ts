@@ -1,8 +1,8 @@
-import { insertVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { insertVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import type { DescribedVolume } from '../../volumes/migration/migration-index.js';
+import type { DescribedVolume } from '../../storage/migration/migration-index.js';
 import type { NewInstancePlan } from './new-instance-planner.js';
 
 interface VolumeRow extends Pick<DescribedVolume, 'description' | 'config'> {

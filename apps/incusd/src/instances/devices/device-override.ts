@@ -1,6 +1,6 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { findInstanceById, updateInstance } from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findInstanceById, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { eventOf } from '../core/instance-events.js';
 

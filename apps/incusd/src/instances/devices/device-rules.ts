@@ -1,6 +1,6 @@
 import type { DeviceKind } from '@incus/api/devices/device-kinds.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { AdmissionRequest, InstanceActivity, OptionsByKind, ValidationRequest } from './device-type.js';

@@ -2,12 +2,12 @@ import { Undo } from '@incus/base/undo.js';
 import type { DeviceKind } from '@incus/api/devices/device-kinds.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ContainerSpec, InstanceSpec, InstanceType, VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Settings } from '../../config/settings.js';
 import type { NicAttachments } from '../../networks/nics/nic-attachments.service.js';
-import type { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import type { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { DependentSnapshots } from '../../storage/dependents/dependent-snapshots.js';
 
 /**

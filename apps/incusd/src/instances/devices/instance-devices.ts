@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { ContainerSpec, InstanceSpec, VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { NicAttachments } from '../../networks/nics/nic-attachments.service.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { withConfig } from '../core/with-config.js';
 import type { DeviceHandler, DeviceOwner, DeviceType, HeldResources } from './device-type.js';

@@ -5,7 +5,7 @@ import { invalid } from '@incus/base/fault.js';
 import { instanceEnvironment } from '@incus/api/instances/instance-config.js';
 import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
 import type { ExecRequest, ExecSession } from '@incus/drivers/instance/sessions.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { WebSocket } from 'ws';
 import { type Caller, link } from '../../access/caller.js';
 import { keepAlive } from '../../events/events.upgrade.js';

@@ -3,7 +3,7 @@ import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import type { FileTree, FileTrees } from '../../files/file-tree.js';
 import { KeptConnections } from '../../files/kept-connections.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SnapshotRecovery } from '../intents/snapshot-recovery.js';

@@ -6,7 +6,7 @@ import { Fault } from '@incus/base/fault.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
-import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { InstanceAutostart } from '../startup/instance-autostart.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

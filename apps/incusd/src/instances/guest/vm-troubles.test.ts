@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type { Warning } from '@incus/api/server/warning.js';
-import { findInstance, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import { findInstance, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
 import type { GuestWatching } from '@incus/drivers/instance/capabilities/guest-watching.js';

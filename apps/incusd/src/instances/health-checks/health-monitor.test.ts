@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { InstanceHealth, InstanceState } from '@incus/api/instances/instance-state.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Undo } from '@incus/base/undo.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { IntentLog } from '../../volumes/intent-log.js';
-import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import { IntentLog } from '../../storage/core/intent-log.js';
+import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { MoveSettlement } from './move-settlement.js';
 import { SnapshotRecovery } from './snapshot-recovery.js';
 

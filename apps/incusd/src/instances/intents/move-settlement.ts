@@ -1,15 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import type { LocalStore, NotedIntent, VolumeIntentKind } from '@incus/db/local/local-store.js';
-import { callOffMove, isVolumeOf } from '@incus/db/repositories/instance-moves.repository.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
-import { isLeftToReplication } from '@incus/db/repositories/replicas.repository.js';
+import { callOffMove, isVolumeOf } from '@incus/db/repositories/instances/instance-moves.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { isLeftToReplication } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { canMoveLive } from '@incus/drivers/instance/capabilities/live-migration.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
-import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.js';
-import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { instancePlace } from '../../storage/core/export-place.js';
+import { ExportFiles } from '../../storage/exports/export-files.js';
+import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { instanceKey } from '../../access/qualified-names.js';
@@ -52,7 +53,7 @@ export class MoveSettlement {
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Log private readonly log: Log,
   ) {}

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, faultFrom } from '@incus/base/fault.js';
 import type { LocalStore, NotedIntent } from '@incus/db/local/local-store.js';
-import { findInstanceSnapshot } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { findInstance, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { findInstance, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
-import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
+import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { completeSnapshot, type SnapshotPlaces } from '../../volumes/snapshots/interrupted-snapshot.js';
+import { completeSnapshot, type SnapshotPlaces } from '../../storage/snapshots/interrupted-snapshot.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { instanceKey } from '../../access/qualified-names.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { LatePools } from '../../healing/late-pools.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
-import { IntentLog } from '../../volumes/intent-log.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
+import { IntentLog } from '../../storage/core/intent-log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InterruptedChanges } from '../startup/interrupted-changes.js';
 

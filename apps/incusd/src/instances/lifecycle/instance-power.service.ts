@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { unreachable } from '@incus/base/invariant.js';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { RefusedWork } from '../../operations/operation.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

@@ -3,7 +3,7 @@ import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
-import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';

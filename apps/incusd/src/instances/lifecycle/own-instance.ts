@@ -1,5 +1,5 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { ThisMember } from '../../member/this-member.js';
 

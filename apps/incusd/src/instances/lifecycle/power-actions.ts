@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceAction, InstanceStatePut } from '@incus/api/instances/instance-state.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Activity } from '../core/instance-runtime.js';
 
 /** The default time for a clean shutdown. */

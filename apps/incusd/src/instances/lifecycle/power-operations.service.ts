@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { unreachable } from '@incus/base/invariant.js';
 import type { InstanceAction, InstanceStatePut } from '@incus/api/instances/instance-state.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';

@@ -3,7 +3,7 @@ import { atOnce } from '@incus/base/at-once.js';
 import { messageOf, notFound } from '@incus/base/fault.js';
 import type { InstanceAction, InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { Operation } from '@incus/api/server/operation.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

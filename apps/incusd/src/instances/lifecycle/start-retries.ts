@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { publicMessageOf } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { ConfigSection, StageListener, StartingVm, StartStage } from '@incus/drivers/instance/start-stages.js';
 import { ScriptError } from '@incus/scheduler/starlark/script-error.js';

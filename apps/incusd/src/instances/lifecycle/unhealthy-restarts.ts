@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

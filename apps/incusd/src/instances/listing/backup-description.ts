@@ -2,14 +2,14 @@ import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { BackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
-import { snapshotCounts } from '@incus/db/repositories/instance-descriptions.repository.js';
-import { listInstanceSnapshots } from '@incus/db/repositories/instance-snapshots.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
-import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { snapshotCounts } from '@incus/db/repositories/instances/instance-descriptions.repository.js';
+import { listInstanceSnapshots } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { renderSnapshot } from './snapshot-render.js';
 
 /**

@@ -1,7 +1,7 @@
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import type { InstanceBackup } from '@incus/api/instances/instance-backup.js';
-import type { BackupRecord } from '@incus/db/repositories/backups.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { BackupRecord } from '@incus/db/repositories/storage/exports.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 
 /** A backup as the API shows it, with the field order of Incus. */
 export const renderBackup = (backup: BackupRecord): InstanceBackup => ({
@@ -12,7 +12,7 @@ export const renderBackup = (backup: BackupRecord): InstanceBackup => ({
   optimized_storage: backup.optimizedStorage,
 });
 
-/** How lifecycle events name the backups of instances: see `backupEvent`. */
+/** How lifecycle events name the backups of instances: see `exportEvent`. */
 export const BACKUP_EVENTS = {
   event: 'instance-backup',
   address: ({ name }: Pick<InstanceRecord, 'project' | 'name'>): readonly string[] => ['instances', name],

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { type InstanceSummaryRecord, listInstanceSummaries } from '@incus/db/repositories/instance-summaries.repository.js';
+import { type InstanceSummaryRecord, listInstanceSummaries } from '@incus/db/repositories/instances/instance-summaries.repository.js';
 import { PolledList } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';

@@ -8,8 +8,8 @@ import {
   type InstanceSnapshotRecord,
   listInstanceSnapshots,
   snapshotsByInstance,
-} from '@incus/db/repositories/instance-snapshots.repository.js';
-import { type BackupRecord, instanceBackups } from '@incus/db/repositories/backups.repository.js';
+} from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { type BackupRecord, instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import {
   getInstance,
   type InstanceRecord,
@@ -17,8 +17,8 @@ import {
   listInstanceNames,
   listInstances,
   listInstanceTexts,
-} from '@incus/db/repositories/instances.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/instances/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { PolledList } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { RemoteInstance, RequestOf } from '../../member/internal-calls.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

@@ -1,5 +1,5 @@
 import { Controller, Delete, Get, Inject } from '@nestjs/common';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type EventHub, EventHubOf, lifecycleEvent } from '../../events/event-hub.js';
 import { type Reply, sync } from '../../http/reply.js';

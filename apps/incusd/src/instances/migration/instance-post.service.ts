@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';

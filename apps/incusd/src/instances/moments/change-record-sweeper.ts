@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findVolumeById } from '@incus/db/repositories/storage-volumes.repository.js';
+import { findVolumeById } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { hasMoments } from '@incus/drivers/instance/capabilities/disk-moments.js';
 import { Log } from '../../log.js';
-import type { DiskMoments, MomentsRequest } from '../../volumes/disk-moments.port.js';
+import type { DiskMoments, MomentsRequest } from '../../storage/core/disk-moments.port.js';
 import { driverRef } from '../core/driver-ref.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

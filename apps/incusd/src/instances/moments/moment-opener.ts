@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { hasMoments, type WantedDisk } from '@incus/drivers/instance/capabilities/disk-moments.js';
-import type { MomentsRequest } from '../../volumes/disk-moments.port.js';
-import type { NbdLock } from '../../volumes/nbd-lock.js';
+import type { MomentsRequest } from '../../storage/core/disk-moments.port.js';
+import type { NbdLock } from '../../storage/core/nbd-lock.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { REFUSED_RUNNING, REFUSED_STOPPED } from '../nbd/nbd.service.js';
 import { RunningCopies } from '../snapshots/running-copies.js';

@@ -1,15 +1,15 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { conflict, invalid, notFound } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
-import { type Attachment, isOfRunning } from '@incus/db/repositories/volume-attachments.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { type Attachment, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { MarkOrder } from '@incus/drivers/disk/changes/change-records.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import type { MomentsRequest } from '../../volumes/disk-moments.port.js';
+import type { MomentsRequest } from '../../storage/core/disk-moments.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { BlockVolumes } from '../nbd/block-volumes.js';
 

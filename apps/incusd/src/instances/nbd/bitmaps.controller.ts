@@ -5,8 +5,8 @@ import { type Caller, link } from '../../access/caller.js';
 import { listReply } from '../../http/list.js';
 import { type Reply, sync } from '../../http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
-import { addressOf, type NamedVolume } from '../../storage/volume-names.js';
-import { VolumeOfPath } from '../../storage/volume-of-path.js';
+import { addressOf, type NamedVolume } from '../../storage/core/volume-names.js';
+import { VolumeOfPath } from '../../storage/core/volume-of-path.js';
 import { BitmapsService } from './bitmaps.service.js';
 
 const OF_VOLUME = 'storage-pools/:pool/volumes/:type/:volume/bitmaps';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { validateInstanceConfig } from '@incus/api/instances/instance-config.js';
 import { HEALTH_CHECK_ANNOTATION, parseRuntimeConfig } from '@incus/drivers/image/packing/runtime-config.js';
-import { foldKeys, unfoldKeys } from '../backups/portable-keys.js';
+import { foldKeys, unfoldKeys } from '../exports/portable-keys.js';
 import { keysOfRuntimeConfig, withImageKeys, withImageRecord } from './image-keys.js';
 
 const keysOf = (process: object, check?: object): Record<string, string> =>

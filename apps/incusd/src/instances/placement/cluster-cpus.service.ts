@@ -2,9 +2,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { cpuFlagsIn, cpuKeys } from '@incus/api/cluster/cluster-group-config.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
-import { findClusterGroup } from '@incus/db/repositories/cluster-groups.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { nodesNow, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { findClusterGroup } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { nodesNow, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import {
   canReportCpus,
@@ -16,7 +16,7 @@ import {
   type RunningCpu,
 } from '@incus/drivers/instance/capabilities/cpu-features.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { Log } from '../../log.js';
 import type { CpuReport } from '../../member/internal-calls.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

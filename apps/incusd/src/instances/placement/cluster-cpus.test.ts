@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { insertJoiningNode, type NodeRecord, nodesNow, setNodeState } from '@incus/db/repositories/nodes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { insertJoiningNode, type NodeRecord, nodesNow, setNodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { ownVersion } from '../../cluster/members/own-version.js';

@@ -3,7 +3,7 @@ import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { findNode, type NodeRecord, ownerOfInstance } from '@incus/db/repositories/nodes.repository.js';
+import { findNode, type NodeRecord, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

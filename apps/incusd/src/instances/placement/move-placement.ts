@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstancePost } from '@incus/api/instances/instance.js';
-import { expand, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { getNode, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { place, suitable } from '@incus/scheduler/placement.js';
 import type { Caller } from '../../access/caller.js';

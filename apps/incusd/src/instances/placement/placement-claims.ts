@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { labelledOf, type Located } from '@incus/scheduler/layout.js';
 import { Log } from '../../log.js';

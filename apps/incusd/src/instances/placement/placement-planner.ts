@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { architectureId, architectureName } from '@incus/api/values/architecture.js';
-import { effectiveProject, findProject } from '@incus/db/repositories/projects.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import type { View } from '@incus/db/store/store.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
@@ -17,8 +17,8 @@ import { PlacementClaims } from './placement-claims.js';
 import { type PlacementRequest, PlacementScriptlet } from './placement-scriptlet.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
-import { listServers } from '@incus/db/repositories/nodes.repository.js';
-import { findStorageVolume, membersOfVolume } from '@incus/db/repositories/storage-volume-rows.js';
+import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findStorageVolume, membersOfVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 
 /** An instance that does not exist yet, with its profiles applied. Its project, pools and networks need not exist either. */
 export interface PlannedInstance extends Omit<PlacementRequest, 'reason'> {

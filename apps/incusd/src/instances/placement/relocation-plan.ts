@@ -1,24 +1,24 @@
 import { randomUUID } from 'node:crypto';
 import { conflict, Fault } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { listInstanceSnapshots, type InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { expand, findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject, getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
+import { listInstanceSnapshots, type InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { expand, findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject, getProject, type ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import type { InstanceVolume } from '../../storage/instance-volumes.port.js';
+import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { ConfigChecks } from '../admission/config-checks.js';
 import { type DeviceEntry, rootDisk } from '../core/device-selectors.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { rootVolumeOf } from '../core/root-volume.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
 import { requireMovePlacement } from '../core/placement-rules.js';
-import { admitBelongings } from '@incus/db/repositories/instance-moves.repository.js';
+import { admitBelongings } from '@incus/db/repositories/instances/instance-moves.repository.js';
 import { admit } from '../admission/instance-admission.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
 import { planDependentMoves } from '../../storage/dependents/dependent-moves.js';
-import { refuseDependentDisks } from '../../storage/dependent-rules.js';
-import type { VolumeMovePlan } from '../../storage/volume-move-planner.js';
+import { refuseDependentDisks } from '../../storage/core/dependent-rules.js';
+import type { VolumeMovePlan } from '../../storage/volume-copies/volume-move-planner.js';
 
 /** What a move changes about an instance. Undefined fields stay as they are. */
 export interface Changes {

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { demandInstanceFiles } from '../../access/referenced-objects.js';

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import type { ImagesPost } from '@incus/api/images/image.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
-import { ownerOfInstance } from '@incus/db/repositories/nodes.repository.js';
+import { ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';

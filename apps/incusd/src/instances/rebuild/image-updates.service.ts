@@ -4,8 +4,8 @@ import { type ImageUpdate, type ImageUpdateSource, recordedSource, withoutCreden
 import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import { SOURCE_DIGEST } from '@incus/api/images/oci-reference.js';
 import { architectureId, architectureOf, architectureOfNode, supportedArchitectures } from '@incus/api/values/architecture.js';
-import { findImage } from '@incus/db/repositories/images.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findImage } from '@incus/db/repositories/images/images.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { RemoteServers } from '../../images/remote/remote-servers.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import type { InstanceRebuildPost } from '@incus/api/instances/instance.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { ImageSource, isRemote, type SourceImage } from '../../images/image-source.port.js';
 import type { Operation } from '../../operations/operation.js';

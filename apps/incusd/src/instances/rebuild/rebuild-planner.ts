@@ -2,14 +2,14 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notFound } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { keysOfType } from '@incus/api/instances/instance-config.js';
-import { listInstanceSnapshotNames } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { listInstanceSnapshotNames } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { IMAGE_CONFIG_KEY, isApplication } from '@incus/api/instances/oci-config.js';
 import { runtimeConfigOfVolume } from '@incus/drivers/image/packing/runtime-config.js';
 import { randomUUID } from 'node:crypto';
 import type { SourceImage } from '../../images/image-source.port.js';
-import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { IdMaps } from '../id-maps/id-maps.js';
 import { withImageDefaults } from '../core/image-defaults.js';
@@ -18,7 +18,7 @@ import { withImageKeys, withImageRecord } from '../oci/image-keys.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { admit, layered } from '../admission/instance-admission.js';
-import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
+import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
 
 export interface RebuildPlan {
   readonly instance: InstanceRecord;

@@ -10,8 +10,8 @@ import { unified } from '../../../../../test/fixtures/images-slice.js';
 import { StreamTree } from '../../../../../test/fixtures/stream-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { TrialRuns } from './trial-runs.js';
 
 let slice: DaemonSlice;

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { EVERYDAY, Fault, faultFrom } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import type { Trial } from '../core/trial.js';

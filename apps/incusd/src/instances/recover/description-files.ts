@@ -3,11 +3,11 @@ import { open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { readDocument } from '@incus/drivers/documents/read-document.js';
-import { ifPresent } from '@incus/drivers/host/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents/backup-index.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
-import type { UsablePool } from '../../volumes/usable-pool.js';
-import { DESCRIPTION_FILE } from '../backups/description-keeper.js';
+import type { UsablePool } from '../../storage/core/usable-pool.js';
+import { DESCRIPTION_FILE } from '../exports/description-keeper.js';
 import type { UnlistedSnapshot } from './reconciled-description.js';
 
 /**

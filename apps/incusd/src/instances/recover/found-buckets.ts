@@ -1,9 +1,9 @@
 import { invalid } from '@incus/base/fault.js';
 import { hasDiskLimit } from '@incus/api/projects/project-limits.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
-import { insertBucketKey } from '@incus/db/repositories/storage-bucket-keys.repository.js';
-import { findBucket, insertBucket } from '@incus/db/repositories/storage-buckets.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { insertBucketKey } from '@incus/db/repositories/storage/storage-bucket-keys.repository.js';
+import { findBucket, insertBucket } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
@@ -11,7 +11,7 @@ import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../../access/caller.js';
 import { bucketNameError } from '../../buckets/core/bucket-checks.js';
 import { bucketEvent } from '../../buckets/core/bucket-names.js';
-import { hasBucketTables } from '@incus/db/repositories/storage-bucket-rows.js';
+import { hasBucketTables } from '@incus/db/repositories/storage/storage-bucket-rows.js';
 
 export interface FoundBucket {
   readonly kind: 'bucket';

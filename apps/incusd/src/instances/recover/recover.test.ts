@@ -6,7 +6,7 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { DescriptionKeeper } from '../backups/description-keeper.js';
+import { DescriptionKeeper } from '../exports/description-keeper.js';
 import type { ValidateResult } from './recover.service.js';
 
 let slice: DaemonSlice;

@@ -10,20 +10,20 @@ import {
   listExpiringSnapshots,
   listInstanceSnapshots,
   renameInstanceSnapshot,
-} from '@incus/db/repositories/instance-snapshots.repository.js';
-import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
+} from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../store.port.js';
-import { instanceOwner } from '../../volumes/owner-key.js';
+import { instanceOwner } from '../../storage/core/owner-key.js';
 import type {
   ExpiringSnapshot,
   SnapshotChange,
   SnapshotKind,
   StoredSnapshot,
   WantedSnapshot,
-} from '../../volumes/snapshots/snapshot-kind.js';
+} from '../../storage/snapshots/snapshot-kind.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

@@ -10,16 +10,16 @@ import {
   listInstanceSnapshotNames,
   listInstanceSnapshots,
   setSnapshotExpiry,
-} from '@incus/db/repositories/instance-snapshots.repository.js';
-import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+} from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../store.port.js';
-import { requireAllowed } from '../../volumes/restrictions.js';
-import { Snapshots } from '../../volumes/snapshots/snapshots.js';
+import { requireAllowed } from '../../storage/core/restrictions.js';
+import { Snapshots } from '../../storage/snapshots/snapshots.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { InstanceSnapshotKind } from './instance-snapshot-kind.js';
 import { renderSnapshot } from '../listing/snapshot-render.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { LocalStoreOf } from '../../store.port.js';

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Undo } from '@incus/base/undo.js';
-import { setInstanceStateful, updateInstance } from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { setInstanceStateful, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { Caller } from '../../access/caller.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volume-snapshots.port.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../../volumes/intent-log.js';
+import { IntentLog } from '../../storage/core/intent-log.js';
 import { eventOf } from '../core/instance-events.js';
 import { DiskSizes } from '../guest/disk-sizes.js';
 import { SnapshotRecovery } from '../intents/snapshot-recovery.js';

@@ -1,12 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { requireAllowed } from '../../volumes/restrictions.js';
-import { isStartupScheduled } from '../../volumes/snapshots/snapshot-schedule.js';
-import { Snapshots, UNNAMED } from '../../volumes/snapshots/snapshots.js';
+import { requireAllowed } from '../../storage/core/restrictions.js';
+import { isStartupScheduled } from '../../storage/snapshots/snapshot-schedule.js';
+import { Snapshots, UNNAMED } from '../../storage/snapshots/snapshots.js';
 import { InstanceSnapshotKind } from './instance-snapshot-kind.js';
 import type { StartupSnapshots } from '../core/startup-snapshots.port.js';
 

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 import type { CommonSpec, InitSpec, InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { instanceKey } from '../../access/qualified-names.js';

@@ -1,14 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { replicasOf } from '@incus/db/repositories/replicas.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { replicasOf } from '@incus/db/repositories/replication/replicas.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { tpmAuthorityOf } from '@incus/drivers/instance/qemu/devices/tpm-certificates.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
 import { Settings } from '../../config/settings.js';
-import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { rootVolumeOf } from '../core/root-volume.js';
 import { hasGuestApi } from '../core/security-keys.js';

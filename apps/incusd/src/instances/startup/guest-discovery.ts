@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { Log } from '../../log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { driverRef } from '../core/driver-ref.js';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { startBatches } from './instance-autostart.js';
 
 const instance = (name: string, priority?: number, delay?: number): InstanceRecord =>

@@ -3,7 +3,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
 import { messageOf } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances.repository.js';
+import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { DriverFactsService } from '../../drivers/driver-facts.service.js';

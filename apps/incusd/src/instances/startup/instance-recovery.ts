@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type InstanceRecord, listInstancesOfMember, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import { type InstanceRecord, listInstancesOfMember, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import type { NotedIntent } from '@incus/db/local/local-store.js';
 import { Settings } from '../../config/settings.js';
-import { IntentLog } from '../../volumes/intent-log.js';
+import { IntentLog } from '../../storage/core/intent-log.js';
 import { MoveSettlement } from '../intents/move-settlement.js';
 import { isOfInstance, SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { isTrialNote } from '../intents/trial-note.js';

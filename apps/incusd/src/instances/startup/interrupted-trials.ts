@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { NotedIntent } from '@incus/db/local/local-store.js';
-import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';

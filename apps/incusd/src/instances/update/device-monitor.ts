@@ -1,10 +1,10 @@
 import { type FSWatcher, readdirSync, type Stats, statSync, watch } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isFileEntry } from '@incus/drivers/host/devices/udev-files.js';
-import { isMissing } from '@incus/drivers/host/if-present.js';
+import { isMissing } from '@incus/drivers/host/files/if-present.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';

@@ -1,9 +1,9 @@
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { InstancePut } from '@incus/api/instances/instance.js';
 import { architectureId, architectureOf } from '@incus/api/values/architecture.js';
-import { expand, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { getProfileDefinition } from '@incus/db/repositories/profiles.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getProfileDefinition } from '@incus/db/repositories/projects/profiles.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { ConfigChecks } from '../admission/config-checks.js';
 import { admit } from '../admission/instance-admission.js';

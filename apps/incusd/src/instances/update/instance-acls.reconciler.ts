@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import { listItems } from '@incus/api/values/go-text.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { listFilteredInstances } from '@incus/db/repositories/nic-filters.repository.js';
-import { findNetworkAcl } from '@incus/db/repositories/network-acls.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listFilteredInstances } from '@incus/db/repositories/networks/nic-filters.repository.js';
+import { findNetworkAcl } from '@incus/db/repositories/networks/network-acls.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';

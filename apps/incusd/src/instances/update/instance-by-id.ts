@@ -1,5 +1,5 @@
 import { notFound } from '@incus/base/fault.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /** A request that has waited for its turn finds its instance by ID, because the name may have changed hands. @throws Fault `not-found` */

@@ -2,16 +2,22 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { listInstanceSnapshotNames } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { deleteInstance, findInstance, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { listInstanceSnapshotNames } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import {
+  deleteInstance,
+  findInstance,
+  findInstanceById,
+  type InstanceRecord,
+} from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
+import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import type { Caller } from '../../access/caller.js';
-import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.js';
-import { backupEvent } from '../../volumes/backups/backups.js';
-import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
+import { instancePlace } from '../../storage/core/export-place.js';
+import { ExportFiles } from '../../storage/exports/export-files.js';
+import { exportEvent } from '../../storage/exports/exports.js';
+import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
 import type { EphemeralRemover } from '../core/ephemeral-remover.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
@@ -31,7 +37,7 @@ export class InstanceDeleteService implements EphemeralRemover {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstancePlaces) private readonly places: InstancePlaces,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
@@ -96,7 +102,7 @@ export class InstanceDeleteService implements EphemeralRemover {
     await this.store.transaction(async (tx) => {
       const snapshots = listInstanceSnapshotNames(tx, instance.project, instance.name);
       for (const backup of instanceBackups.list(tx, instance.id))
-        tx.emit(backupEvent(caller, BACKUP_EVENTS, 'deleted', instance, backup.name));
+        tx.emit(exportEvent(caller, BACKUP_EVENTS, 'deleted', instance, backup.name));
       await deleteInstance(tx, instance.id);
       await this.volumes.removeRow(tx, volume);
       await deleteDependents(tx);

@@ -4,16 +4,22 @@ import { conflict, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
-import { findInstance, type InstanceRecord, patchInstanceConfig, renameInstance } from '@incus/db/repositories/instances.repository.js';
+import {
+  findInstance,
+  type InstanceRecord,
+  patchInstanceConfig,
+  renameInstance,
+} from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
+import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { instanceKey } from '../../access/qualified-names.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import { BackupFiles, instancePlace } from '../../volumes/backups/backup-files.js';
-import { backupEvent } from '../../volumes/backups/backups.js';
-import { instanceOwner } from '../../volumes/owner-key.js';
+import { instancePlace } from '../../storage/core/export-place.js';
+import { ExportFiles } from '../../storage/exports/export-files.js';
+import { exportEvent } from '../../storage/exports/exports.js';
+import { instanceOwner } from '../../storage/core/owner-key.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootVolumeOf } from '../core/root-volume.js';
@@ -30,7 +36,7 @@ export class InstanceRenameService {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstancePlaces) private readonly places: InstancePlaces,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
   ) {}
 
@@ -69,7 +75,7 @@ export class InstanceRenameService {
           await instanceBackups.followOwner(tx, instance.id, newName);
           for (const backup of instanceBackups.list(tx, instance.id)) {
             const context = { old_name: `${instance.name}/${backup.name}` };
-            tx.emit(backupEvent(caller, BACKUP_EVENTS, 'renamed', { ...instance, name: newName }, backup.name, context));
+            tx.emit(exportEvent(caller, BACKUP_EVENTS, 'renamed', { ...instance, name: newName }, backup.name, context));
           }
           patchInstanceConfig(tx, instance.id, {
             'volatile.apply_template': instance.config['volatile.apply_template'] ?? 'rename',

@@ -7,8 +7,8 @@ import {
   type InstanceRecord,
   patchInstanceConfig,
   updateInstance,
-} from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';

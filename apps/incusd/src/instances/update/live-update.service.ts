@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { Undo } from '@incus/base/undo.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { NO_NIC_RULES } from '@incus/drivers/network/firewall/nic-filter.js';
-import { InstanceVolumes } from '../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

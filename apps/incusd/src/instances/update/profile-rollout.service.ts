@@ -4,7 +4,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
 import { messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { ProfileContent } from '../../member/internal-calls.js';

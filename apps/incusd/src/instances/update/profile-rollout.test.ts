@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { DescriptionKeeper } from '../backups/description-keeper.js';
+import { DescriptionKeeper } from '../exports/description-keeper.js';
 import { InstanceUpdateService } from './instance-update.service.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
 

@@ -1,7 +1,7 @@
 import { listItems } from '@incus/api/values/go-text.js';
-import { listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/network-acls.repository.js';
-import { listNicsWithAcls, listNetworks, type NetworkRecord, type NicUser } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
+import { listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/networks/network-acls.repository.js';
+import { listNicsWithAcls, listNetworks, type NetworkRecord, type NicUser } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT, link } from '../../access/caller.js';

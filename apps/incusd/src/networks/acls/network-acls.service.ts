@@ -13,9 +13,9 @@ import {
   type NetworkAclRecord,
   renameNetworkAcl,
   updateNetworkAcl,
-} from '@incus/db/repositories/network-acls.repository.js';
-import { listAddressSetNames } from '@incus/db/repositories/network-address-sets.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/networks/network-acls.repository.js';
+import { listAddressSetNames } from '@incus/db/repositories/networks/network-address-sets.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import { readAclLog } from '@incus/drivers/network/ovn/ovn-acl-log.js';
 import { isAddressSet } from '@incus/drivers/network/firewall/address-set-names.js';

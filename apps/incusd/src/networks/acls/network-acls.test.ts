@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { NetworkAcl, NetworkAclPut } from '@incus/api/networks/network-acl.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import { listFilteredInstances } from '@incus/db/repositories/nic-filters.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { listFilteredInstances } from '@incus/db/repositories/networks/nic-filters.repository.js';
 import type { FakeNetworkDriver } from '@incus/drivers/network/fake/fake.driver.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';

@@ -3,7 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import { firstOverlap, firstOverlapInSteps, type Overlap } from '@incus/base/range-overlap.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { LIST_LIMITS, requireAtMost } from '@incus/api/values/list-limits.js';
-import type { AddressSetContent } from '@incus/db/repositories/network-address-sets.repository.js';
+import type { AddressSetContent } from '@incus/db/repositories/networks/network-address-sets.repository.js';
 import { formatCidr, formatIp, networkOf, parseCidr, parseIp, positionOf, spanOf } from '@incus/drivers/network/addresses/ip-address.js';
 
 interface Entry {

@@ -4,7 +4,7 @@ import { invalid } from '@incus/base/fault.js';
 import { sorted } from '@incus/api/values/etag.js';
 import { networkAclNameError, requireName } from '@incus/api/values/names.js';
 import type { NetworkAddressSet, NetworkAddressSetPut, NetworkAddressSetsPost } from '@incus/api/networks/network-address-set.js';
-import { listNetworkAcls } from '@incus/db/repositories/network-acls.repository.js';
+import { listNetworkAcls } from '@incus/db/repositories/networks/network-acls.repository.js';
 import {
   type AddressSetRecord,
   deleteAddressSet,
@@ -14,8 +14,8 @@ import {
   listAddressSets,
   renameAddressSet,
   updateAddressSet,
-} from '@incus/db/repositories/network-address-sets.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/networks/network-address-sets.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import { setsNamedBy } from '@incus/drivers/network/firewall/address-set-names.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';

@@ -1,8 +1,8 @@
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
-import { isWitness } from '@incus/db/repositories/witnesses.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 
 /** A BGP neighbour that this member announces its routes to. */
 export interface BgpPeer {

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
-import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';

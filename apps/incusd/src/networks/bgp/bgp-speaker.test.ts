@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { pino } from 'pino';
-import { setNodeState } from '@incus/db/repositories/nodes.repository.js';
+import { setNodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { freePort } from '../../../../../test/fixtures/free-port.js';
 import { NetworksSlice } from '../../../../../test/fixtures/networks-slice.js';
 import { encodeOpen, KEEPALIVE } from './bgp-message.js';

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { withoutPrefix } from '@incus/api/devices/nic-checks.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { NetworkLease } from '@incus/api/networks/network.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { contains, formatCidr, hostSubnet, type IpFamily, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';

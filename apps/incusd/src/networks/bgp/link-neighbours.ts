@@ -1,5 +1,5 @@
 import { messageOf } from '@incus/base/fault.js';
-import { ipShow } from '@incus/drivers/host/ip.js';
+import { ipShow } from '@incus/drivers/host/network/ip.js';
 import type { BgpPeer } from './bgp-peers.js';
 
 interface Neighbour {

@@ -1,6 +1,6 @@
-import { findNetworkById } from '@incus/db/repositories/networks.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import { findNetworkById } from '@incus/db/repositories/networks/networks.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 

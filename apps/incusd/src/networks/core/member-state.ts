@@ -1,4 +1,4 @@
-import type { NetworkDbState, NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { NetworkDbState, NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 
 /** The state of a network on one member. Undefined if it is not defined there. */
 export const stateOn = ({ members }: NetworkRecord, member: string): NetworkDbState | undefined =>

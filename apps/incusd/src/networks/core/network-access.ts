@@ -1,8 +1,13 @@
 import { faultFrom, notFound } from '@incus/base/fault.js';
 import { isFalseOrEmpty, quote } from '@incus/api/values/go-text.js';
 import { networkAllowed as isNetworkAllowed } from '@incus/api/projects/project-restrictions.js';
-import { getNetwork, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProjectOf, getProject, type ProjectFeature, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
+import { getNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import {
+  effectiveProjectOf,
+  getProject,
+  type ProjectFeature,
+  type ProjectRecord,
+} from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 

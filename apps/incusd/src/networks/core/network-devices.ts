@@ -1,7 +1,7 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances.repository.js';
-import { listNicsNaming, type NicRecord } from '@incus/db/repositories/nic-addresses.repository.js';
-import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
+import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNicsNaming, type NicRecord } from '@incus/db/repositories/networks/nic-addresses.repository.js';
+import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { nicAddressesKey } from '@incus/db/repositories/nic-addresses.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { nicAddressesKey } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { KnownNic, NicReservation } from '@incus/drivers/network/driver.js';
 import { dnsName, instanceKey } from '../../access/qualified-names.js';

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { ZoneRecord } from '@incus/db/repositories/network-zones.repository.js';
+import type { ZoneRecord } from '@incus/db/repositories/networks/network-zones.repository.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { Log } from '../../log.js';
 import {

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isFalseOrEmpty, isTrueOrEmpty, listItems } from '@incus/api/values/go-text.js';
 import type { NetworkLease } from '@incus/api/networks/network.js';
-import { findZone, listZoneEntries, listZones, type ZoneRecord } from '@incus/db/repositories/network-zones.repository.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { findZone, listZoneEntries, listZones, type ZoneRecord } from '@incus/db/repositories/networks/network-zones.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { reverseName } from '@incus/drivers/network/addresses/ip-address.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';

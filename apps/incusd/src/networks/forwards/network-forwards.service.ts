@@ -9,8 +9,8 @@ import {
   listNetworkForwards,
   type NetworkForwardRecord,
   updateNetworkForward,
-} from '@incus/db/repositories/network-forwards.repository.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+} from '@incus/db/repositories/networks/network-forwards.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { checkForwardAddresses, forwardSize, planForward } from '@incus/drivers/network/firewall/forward-rules.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';

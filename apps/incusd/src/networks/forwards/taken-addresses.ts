@@ -1,12 +1,12 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { parseProxySide } from '@incus/api/devices/proxy-device.js';
-import { listInstances } from '@incus/db/repositories/instances.repository.js';
-import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { contains, type IpAddress, networkOf, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
-import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 
 /**
  * Whether an address is already in use: by a forward of this member, a load balancer, a subnet without NAT, a NAT address, a route or a

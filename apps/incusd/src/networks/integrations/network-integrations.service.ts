@@ -11,10 +11,10 @@ import {
   listIntegrations,
   renameIntegration,
   updateIntegration,
-} from '@incus/db/repositories/network-integrations.repository.js';
-import { listNetworkPeers } from '@incus/db/repositories/network-peers.repository.js';
-import { findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/networks/network-integrations.repository.js';
+import { listNetworkPeers } from '@incus/db/repositories/networks/network-peers.repository.js';
+import { findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { getProject, type ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { visibleConfig } from '../../access/secret-keys.js';

@@ -1,7 +1,7 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { getIntegration, type IntegrationRecord } from '@incus/db/repositories/network-integrations.repository.js';
-import type { NetworkPeerRecord } from '@incus/db/repositories/network-peers.repository.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { getIntegration, type IntegrationRecord } from '@incus/db/repositories/networks/network-integrations.repository.js';
+import type { NetworkPeerRecord } from '@incus/db/repositories/networks/network-peers.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { renderTemplate } from '@incus/drivers/image/template/template.js';
 import type { OvnTransit } from '@incus/drivers/network/ovn/ovn-network.js';

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { NetworkAllocations } from '@incus/api/networks/network.js';
-import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type Caller, link } from '../../access/caller.js';
 import { sees } from '../../access/rights.js';

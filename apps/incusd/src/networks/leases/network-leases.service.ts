@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { NetworkNics } from '../core/network-nics.js';
 import { pathEscape } from '@incus/api/values/go-url.js';
 import type { NetworkLease } from '@incus/api/networks/network.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { Caller } from '../../access/caller.js';

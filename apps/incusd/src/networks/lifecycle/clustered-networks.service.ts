@@ -12,9 +12,9 @@ import {
   networkSubnets,
   setNetworkState,
   updateNetwork,
-} from '@incus/db/repositories/networks.repository.js';
-import { getNode, listServers } from '@incus/db/repositories/nodes.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/networks/networks.repository.js';
+import { getNode, listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
 import { PeerReconcilers } from '../../member/peer-reconcilers.js';

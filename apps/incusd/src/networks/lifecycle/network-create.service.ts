@@ -15,8 +15,8 @@ import { ClusteredNetworks } from './clustered-networks.service.js';
 import type { NewNetworkRequest } from './new-network-request.js';
 import { StandaloneNetworks } from './standalone-networks.service.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
-import { setNetworkMemberState, setNetworkState } from '@incus/db/repositories/networks.repository.js';
-import { listServers } from '@incus/db/repositories/nodes.repository.js';
+import { setNetworkMemberState, setNetworkState } from '@incus/db/repositories/networks/networks.repository.js';
+import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 
 /** Checks a request to create a network, and passes it to the steps for a single server or for a cluster. */
 @Injectable()

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { deleteNetwork, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { deleteNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { findNetwork, type NetworkRecord, renameNetwork } from '@incus/db/repositories/networks.repository.js';
+import { findNetwork, type NetworkRecord, renameNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';

@@ -3,7 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { Network, NetworkPut } from '@incus/api/networks/network.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { type NetworkRecord, setNetworkMemberState, updateNetwork } from '@incus/db/repositories/networks.repository.js';
+import { type NetworkRecord, setNetworkMemberState, updateNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { Caller } from '../../access/caller.js';

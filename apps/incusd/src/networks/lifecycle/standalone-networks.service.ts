@@ -10,8 +10,8 @@ import {
   insertNetwork,
   networkSubnets,
   setNetworkMemberState,
-} from '@incus/db/repositories/networks.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/networks/networks.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';

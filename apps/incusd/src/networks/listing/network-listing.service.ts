@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
 import type { Network, NetworkState } from '@incus/api/networks/network.js';
-import { findNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { findNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { HostInterface } from '@incus/drivers/network/links/host-interfaces.js';
 import { interfaceState } from '@incus/drivers/network/links/interface-state.js';

@@ -1,6 +1,6 @@
 import { sorted } from '@incus/api/values/etag.js';
 import type { Network } from '@incus/api/networks/network.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { sharedNetworkKeys } from '../core/network-config.js';
 
 /** The fields in the ETag of a network, in Incus' order. */

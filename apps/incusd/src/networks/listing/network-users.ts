@@ -1,6 +1,6 @@
-import { listNetworkPeers } from '@incus/db/repositories/network-peers.repository.js';
-import { listNetworks, listNicUsers, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects.repository.js';
+import { listNetworkPeers } from '@incus/db/repositories/networks/network-peers.repository.js';
+import { listNetworks, listNicUsers, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';

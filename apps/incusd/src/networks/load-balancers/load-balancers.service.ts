@@ -14,8 +14,8 @@ import {
   listLoadBalancers,
   type LoadBalancerRecord,
   updateLoadBalancer,
-} from '@incus/db/repositories/network-load-balancers.repository.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+} from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { balancerSize, checkBalancer } from '@incus/drivers/network/ovn/balancer-rules.js';

@@ -1,10 +1,10 @@
 import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, listItems, quote } from '@incus/api/values/go-text.js';
-import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
-import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { findNetwork, getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProject, getProject } from '@incus/db/repositories/projects.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { findNetwork, getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import {
   formatCidr,

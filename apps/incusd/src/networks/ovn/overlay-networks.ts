@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { findNetworkById, type NetworkRecord, updateNetwork } from '@incus/db/repositories/networks.repository.js';
-import { findMacSeed } from '@incus/db/repositories/server-config.repository.js';
+import { findNetworkById, type NetworkRecord, updateNetwork } from '@incus/db/repositories/networks/networks.repository.js';
+import { findMacSeed } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { eui64Address, formatIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { routerMac } from '@incus/drivers/network/ovn/router-mac.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
-import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { OVN } from '@incus/drivers/network/ovn/ovn.type.js';

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { findMacSeed, serverConfigNow } from '@incus/db/repositories/server-config.repository.js';
+import { findMacSeed, serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { OvsdbRemote } from '@incus/drivers/ovsdb/ovsdb-connection.js';
 import { ovnCertificates } from '@incus/drivers/ovsdb/ovn-certificates.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
-import { findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { nicAddressesKey } from '@incus/db/repositories/nic-addresses.repository.js';
+import { patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { nicAddressesKey } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { StoredNetwork } from '@incus/drivers/network/ovn/stored-network.js';

@@ -1,8 +1,8 @@
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { contains, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { subnetsOf } from '@incus/drivers/network/ovn/ovn-addresses.js';

@@ -2,8 +2,8 @@ import { invalid } from '@incus/base/fault.js';
 import { coverTest, type Range } from '@incus/base/range-overlap.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalseOrEmpty, listItems, quote } from '@incus/api/values/go-text.js';
-import { getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { getProject, type ProjectRecord } from '@incus/db/repositories/projects.repository.js';
+import { getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { getProject, type ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import {
   contains,

@@ -10,11 +10,11 @@ import {
   listNetworkPeers,
   type NetworkPeerRecord,
   updateNetworkPeer,
-} from '@incus/db/repositories/network-peers.repository.js';
-import { getIntegration } from '@incus/db/repositories/network-integrations.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/networks/network-peers.repository.js';
+import { getIntegration } from '@incus/db/repositories/networks/network-integrations.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { OvnTransit } from '@incus/drivers/network/ovn/ovn-network.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type Caller, link } from '../../access/caller.js';

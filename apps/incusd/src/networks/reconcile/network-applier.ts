@@ -1,6 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
-import { findNetworkById, listNetworks, type NetworkRecord, setNetworkMemberState } from '@incus/db/repositories/networks.repository.js';
+import {
+  findNetworkById,
+  listNetworks,
+  type NetworkRecord,
+  setNetworkMemberState,
+} from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { ApplyFailure } from '../../member/apply-failures.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { ApplyFailure } from '../../member/apply-failures.js';

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Warning } from '@incus/api/server/warning.js';
-import { getInstance } from '@incus/db/repositories/instances.repository.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import type { FakeNetworkDriver } from '@incus/drivers/network/fake/fake.driver.js';

@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { NetworkNics } from '../core/network-nics.js';
 import { listItems } from '@incus/api/values/go-text.js';
-import { listNetworkForwards } from '@incus/db/repositories/network-forwards.repository.js';
-import { listLoadBalancers } from '@incus/db/repositories/network-load-balancers.repository.js';
-import { listNetworkPeers, type NetworkPeerRecord } from '@incus/db/repositories/network-peers.repository.js';
-import { findNetwork, findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { listNodes } from '@incus/db/repositories/nodes.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import { listNetworkPeers, type NetworkPeerRecord } from '@incus/db/repositories/networks/network-peers.repository.js';
+import { findNetwork, findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { NetworkSpec, NicReservation, OverlaySpec } from '@incus/drivers/network/driver.js';
 import type { OvnPeer } from '@incus/drivers/network/ovn/ovn-network.js';

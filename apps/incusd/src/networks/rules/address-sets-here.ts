@@ -1,6 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
-import { type AddressSetRecord, findAddressSet, listAddressSetNames } from '@incus/db/repositories/network-address-sets.repository.js';
+import {
+  type AddressSetRecord,
+  findAddressSet,
+  listAddressSetNames,
+} from '@incus/db/repositories/networks/network-address-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { addressSetsIn } from '@incus/drivers/network/firewall/address-set-names.js';
 import { applyAddressSets, hasAddressSet, removeAddressSets, type SetTable } from '@incus/drivers/network/firewall/address-sets.js';

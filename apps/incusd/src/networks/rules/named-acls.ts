@@ -1,8 +1,8 @@
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { listItems, quote } from '@incus/api/values/go-text.js';
 import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
-import { findNetworkAcl, listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/network-acls.repository.js';
-import { findAddressSet, listAddressSetNames } from '@incus/db/repositories/network-address-sets.repository.js';
+import { findNetworkAcl, listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/networks/network-acls.repository.js';
+import { findAddressSet, listAddressSetNames } from '@incus/db/repositories/networks/network-address-sets.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { namedSubject } from '@incus/drivers/network/firewall/acl-rules.js';
 import { isAddressSet, setsNamedBy } from '@incus/drivers/network/firewall/address-set-names.js';

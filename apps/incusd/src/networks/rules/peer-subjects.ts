@@ -1,9 +1,9 @@
 import { listItems, quote } from '@incus/api/values/go-text.js';
 import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { invalid } from '@incus/base/fault.js';
-import { findNetworkAcl, listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/network-acls.repository.js';
-import { listNetworkPeers, listPeersOfProject } from '@incus/db/repositories/network-peers.repository.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import { findNetworkAcl, listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/networks/network-acls.repository.js';
+import { listNetworkPeers, listPeersOfProject } from '@incus/db/repositories/networks/network-peers.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /** Rules of an ACL name a peer of any OVN network of its project as `@network/peer`. */

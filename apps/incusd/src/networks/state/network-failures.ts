@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';

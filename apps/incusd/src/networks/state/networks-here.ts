@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 
 /** The rules of a network that are not part of its configuration, serialized for comparison. */

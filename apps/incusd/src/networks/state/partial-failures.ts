@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { NetworkRecord } from '@incus/db/repositories/networks.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { type FailedPart, PartlyApplied } from '@incus/drivers/network/partly-applied.js';

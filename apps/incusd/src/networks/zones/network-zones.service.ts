@@ -25,8 +25,8 @@ import {
   type ZoneEntryRecord,
   type ZoneRecord,
   zoneExists,
-} from '@incus/db/repositories/network-zones.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+} from '@incus/db/repositories/networks/network-zones.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import { LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
 import type { Caller } from '../../access/caller.js';

@@ -2,7 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { listItems, quote } from '@incus/api/values/go-text.js';
 import type { NetworkZoneRecordEntry } from '@incus/api/networks/network-zone.js';
-import { listZoneEntries, type ZoneRecord } from '@incus/db/repositories/network-zones.repository.js';
+import { listZoneEntries, type ZoneRecord } from '@incus/db/repositories/networks/network-zones.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { MESSAGE_BYTES_MAX } from '../dns/dns-message.js';
 import { keyOfName, labelsOf } from '../dns/dns-names.js';

@@ -1,7 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
 import { listItems, quote } from '@incus/api/values/go-text.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { findZone } from '@incus/db/repositories/network-zones.repository.js';
+import { findZone } from '@incus/db/repositories/networks/network-zones.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /**

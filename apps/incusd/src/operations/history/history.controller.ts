@@ -2,7 +2,7 @@ import { Controller, Get, Inject } from '@nestjs/common';
 import { Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
 import type { EndedOperation } from '@incus/api/server/operation.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { type Reply, sync } from '../../http/reply.js';
 import { CallerOf, PathName, QueryOf, refuseProjectOfAll } from '../../http/request.js';

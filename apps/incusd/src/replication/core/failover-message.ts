@@ -1,5 +1,5 @@
 import { quote } from '@incus/api/values/go-text.js';
-import type { FailoverRecord } from '@incus/db/repositories/failovers.repository.js';
+import type { FailoverRecord } from '@incus/db/repositories/replication/failovers.repository.js';
 
 export const lostSeconds = ({ lostMs }: FailoverRecord): number => Math.ceil(lostMs / 1000);
 

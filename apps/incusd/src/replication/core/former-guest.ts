@@ -1,5 +1,5 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { CopiedVolume } from '@incus/db/repositories/replicas.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { CopiedVolume } from '@incus/db/repositories/replication/replicas.repository.js';
 import { rootDisk } from '../../instances/core/device-selectors.js';
 import { driverRef } from '../../instances/core/driver-ref.js';
 import type { InstanceRuntime } from '../../instances/core/instance-runtime.js';

@@ -1,6 +1,6 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import { planReplication, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { messageOf, publicMessageOf } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import { findReplicaById, setReplicaError } from '@incus/db/repositories/replicas.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { findReplicaById, setReplicaError } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';

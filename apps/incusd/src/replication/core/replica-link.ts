@@ -1,11 +1,11 @@
 import { Fault, type FaultKind, faultFrom, messageOf } from '@incus/base/fault.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { ReplicaOrder } from '@incus/drivers/storage/contract/replicas.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { refusalAfterFailure } from '../../instances/migration/move/move-protocol.js';
 import { watchPeer } from '../../instances/migration/move/peer-watch.js';
 import type { Peers } from '../../member/peers.js';
-import { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
+import { WebSocketChannel } from '../../storage/migration/websocket-channel.js';
 import type { Answer, Command, Greeting, Held } from './protocol.js';
 
 export interface LinkOptions {

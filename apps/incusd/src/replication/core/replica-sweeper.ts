@@ -1,12 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import { deleteReplica, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
-import { planReplication, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { deleteReplica, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
+import { planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { parseReplicaName, type ReplicaName } from '@incus/drivers/storage/layout/replica-names.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { Log } from '../../log.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { ReplicaTurns } from './replica-turns.js';
 import { Spares } from './spares.js';

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { callOffCommits, findReplicaById, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
+import { callOffCommits, findReplicaById, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';

@@ -1,10 +1,15 @@
 import { type CopyStatus, type InstanceCopy, type InstanceReplication, REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
-import { findFailover } from '@incus/db/repositories/failovers.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findLeaseMs } from '@incus/db/repositories/nodes-leases.repository.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
-import { completeCopies, planReplication, replicatedInstances, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import {
+  completeCopies,
+  planReplication,
+  replicatedInstances,
+  type ReplicationPlan,
+} from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { lostSeconds } from './failover-message.js';

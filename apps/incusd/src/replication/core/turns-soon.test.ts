@@ -1,6 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import type { VolumeTurns } from '../../storage/volume-turns.js';
+import type { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
 import { inTurnsSoon } from './turns-soon.js';
 
 const volume = (name: string) => ({ pool: 'pool', project: 'default', type: 'custom', name }) as const;

@@ -1,6 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
-import type { CopiedVolume } from '@incus/db/repositories/replicas.repository.js';
-import type { ReaderPolicy, VolumeTurns } from '../../storage/volume-turns.js';
+import type { CopiedVolume } from '@incus/db/repositories/replication/replicas.repository.js';
+import type { ReaderPolicy, VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
 
 const PATIENCE_MS = 5_000;
 

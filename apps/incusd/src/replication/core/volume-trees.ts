@@ -1,16 +1,16 @@
 import { randomBytes } from 'node:crypto';
 import { invalid } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { type CopiedVolume, DIVERGED_MARK } from '@incus/db/repositories/replicas.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { type CopiedVolume, DIVERGED_MARK } from '@incus/db/repositories/replication/replicas.repository.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Replicas } from '@incus/drivers/storage/contract/replicas.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { replicaDiskName } from '@incus/drivers/storage/layout/replica-names.js';
 import { rootVolumeOf } from '../../instances/core/root-volume.js';
-import { limitsOf } from '../../storage/instance-volumes.service.js';
-import { refOf, specOf } from '../../storage/volume-names.js';
-import type { UsablePool } from '../../volumes/usable-pool.js';
+import { limitsOf } from '../../storage/instance-volumes/instance-volumes.service.js';
+import { refOf, specOf } from '../../storage/core/volume-names.js';
+import type { UsablePool } from '../../storage/core/usable-pool.js';
 
 /*
  * The label of a replica tree says which state of its volume it has. A mark names one instant, and has the same content on every member.

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type ReplicaRecord, replicasOn, unsettledReplicasOn } from '@incus/db/repositories/replicas.repository.js';
+import { type ReplicaRecord, replicasOn, unsettledReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

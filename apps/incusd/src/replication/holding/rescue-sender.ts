@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findInstanceById } from '@incus/db/repositories/instances.repository.js';
-import { getNode } from '@incus/db/repositories/nodes.repository.js';
-import type { ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
-import { findVolumeById } from '@incus/db/repositories/storage-volumes.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
+import { findVolumeById } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { Log } from '../../log.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import type { Greeting } from '../core/protocol.js';
 import { ReplicaLink } from '../core/replica-link.js';

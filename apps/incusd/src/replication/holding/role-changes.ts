@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { changeReplica, isTakingBack, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
+import { changeReplica, isTakingBack, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { ReplicaSweeper } from '../core/replica-sweeper.js';
 import { ReplicaTurns } from '../core/replica-turns.js';

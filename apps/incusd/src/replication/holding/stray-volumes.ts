@@ -1,13 +1,17 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, publicMessageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listServers } from '@incus/db/repositories/nodes.repository.js';
-import type { ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volume-rows.js';
-import { findVolumeById, insertStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import {
+  findVolumeById,
+  insertStorageVolume,
+  type StorageVolumeRecord,
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { refOf, specOf } from '../../storage/volume-names.js';
-import { VolumeTurns } from '../../storage/volume-turns.js';
+import { refOf, specOf } from '../../storage/core/volume-names.js';
+import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { DIVERGED, type VolumeTrees } from '../core/volume-trees.js';

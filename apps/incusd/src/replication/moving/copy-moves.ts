@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { findReplica } from '@incus/db/repositories/replicas.repository.js';
-import { volumeObstacle } from '@incus/db/repositories/replication-plans.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
+import { volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { Moved } from '../../instances/migration/move/instance-moves.service.js';

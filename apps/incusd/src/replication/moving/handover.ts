@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { handOverCopy } from '@incus/db/repositories/failovers.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import { handOverCopy } from '@incus/db/repositories/replication/failovers.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { type MoveEnd, MoveSettlement } from '../../instances/intents/move-settlement.js';
 import { MoveChecks } from '../../instances/migration/move/move-checks.js';

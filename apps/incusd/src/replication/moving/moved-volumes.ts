@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
-import { refOf } from '../../storage/volume-names.js';
-import { VolumeTurns } from '../../storage/volume-turns.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { refOf } from '../../storage/core/volume-names.js';
+import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
 import { StoreOf } from '../../store.port.js';
 import { planOn } from '../core/own-plan.js';
 import { inTurnsSoon } from '../core/turns-soon.js';

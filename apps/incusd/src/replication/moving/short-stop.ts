@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { afterRestart } from '../../instances/lifecycle/failed-restart.js';

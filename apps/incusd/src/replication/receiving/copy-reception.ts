@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { commitCopy, type CopiedVolume, type ReplicaRecord } from '@incus/db/repositories/replicas.repository.js';
-import { copiedPart, type PlannedVolume } from '@incus/db/repositories/replication-plans.js';
+import { commitCopy, type CopiedVolume, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
+import { copiedPart, type PlannedVolume } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { ReplicaOrder } from '@incus/drivers/storage/contract/replicas.js';
 import { sendDocument } from '@incus/drivers/storage/transport/channel.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { planOn } from '../core/own-plan.js';
 import type { Answer, Greeting, Held } from '../core/protocol.js';

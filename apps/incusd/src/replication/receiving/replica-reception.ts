@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { WebSocket } from 'ws';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
-import { findReplica } from '@incus/db/repositories/replicas.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import type { UpgradeRoute } from '../../http/upgrades.js';
@@ -12,7 +12,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { watchPeer } from '../../instances/migration/move/peer-watch.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
-import { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
+import { WebSocketChannel } from '../../storage/migration/websocket-channel.js';
 import { GreetingSchema } from '../core/protocol.js';
 import { ReplicaSessions } from './replica-sessions.js';
 

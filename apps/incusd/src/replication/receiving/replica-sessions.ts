@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { Log } from '../../log.js';
-import type { WebSocketChannel } from '../../volumes/migration/websocket-channel.js';
+import type { WebSocketChannel } from '../../storage/migration/websocket-channel.js';
 import type { Greeting } from '../core/protocol.js';
 import { ReplicaSweeper } from '../core/replica-sweeper.js';
 import { ReplicaTurns } from '../core/replica-turns.js';

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { type ReplicationPlan, volumeObstacle } from '@incus/db/repositories/replication-plans.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { type ReplicationPlan, volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Settings } from '../../config/settings.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
-import { PoolMounts } from '../../storage/pool-mounts.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { placesOf, planOn } from '../core/own-plan.js';
 import type { Greeting } from '../core/protocol.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { ReplicaErrors } from '../core/replica-errors.js';
 import { CopySender, type SendOptions } from './copy-sender.js';
 import { ReplicaRows } from './replica-rows.js';

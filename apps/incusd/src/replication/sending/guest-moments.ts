@@ -1,14 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../../instances/spec/spec-builder.js';
-import { VolumeTurns } from '../../storage/volume-turns.js';
+import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
 import { LocalStoreOf } from '../../store.port.js';
-import { DiskMoments } from '../../volumes/disk-moments.port.js';
+import { DiskMoments } from '../../storage/core/disk-moments.port.js';
 import type { ReplicaLink } from '../core/replica-link.js';
 import { inTurnsSoon } from '../core/turns-soon.js';
 import type { VolumeUpdate } from './volume-update.js';

@@ -1,8 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { changeReplica, insertReplica, NO_COPY, type ReplicaRecord, setReplicaOrigin } from '@incus/db/repositories/replicas.repository.js';
-import type { ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import {
+  changeReplica,
+  insertReplica,
+  NO_COPY,
+  type ReplicaRecord,
+  setReplicaOrigin,
+} from '@incus/db/repositories/replication/replicas.repository.js';
+import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { Settings } from '../../config/settings.js';
@@ -10,7 +16,7 @@ import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { rootVolumeOf } from '../../instances/core/root-volume.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
-import { DiskMoments } from '../../volumes/disk-moments.port.js';
+import { DiskMoments } from '../../storage/core/disk-moments.port.js';
 import { planOn } from '../core/own-plan.js';
 import { readerFor } from './guest-moments.js';
 

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { planReplication, replicatedInstances } from '@incus/db/repositories/replication-plans.js';
+import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { Log } from '../../log.js';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import { Timetable } from './timetable.js';
 
 const WALL_MS = Date.parse('2026-01-01T00:00:00Z');

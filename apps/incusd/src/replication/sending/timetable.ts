@@ -1,6 +1,6 @@
 import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication-plans.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 
 /** Updates that run at once on one member. First copies take long, so they never get all of these. */
 const AT_ONCE = 4;

@@ -1,7 +1,7 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import type { CopiedVolume } from '@incus/db/repositories/replicas.repository.js';
+import type { CopiedVolume } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { copyBesideDisk } from '@incus/drivers/storage/layout/volume-content.js';

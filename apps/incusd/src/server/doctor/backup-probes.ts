@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { failure, ok, type Probes } from '@incus/drivers/host/host-check.js';
+import { failure, ok, type Probes } from '@incus/drivers/host/checks/host-check.js';
 import { findRestic } from '@incus/drivers/restic/restic-program.js';
 
 /** For a server that has a backup repository. @param sidecar The helper program, beside which the packages put restic. */

@@ -1,10 +1,10 @@
-import { detectCgroups } from '@incus/drivers/host/cgroup.js';
-import { lackOfApparmor } from '@incus/drivers/host/apparmor.js';
-import { findProgram } from '@incus/drivers/host/find-program.js';
-import { apparmorOutcome, failure, ok, type Outcome, probePrograms, type Probes, warning } from '@incus/drivers/host/host-check.js';
-import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/idmapped-mounts.js';
-import { readKernelFeatures } from '@incus/drivers/host/kernel.js';
-import { installAdvice } from '@incus/drivers/host/packages.js';
+import { detectCgroups } from '@incus/drivers/host/kernel/cgroup.js';
+import { lackOfApparmor } from '@incus/drivers/host/kernel/apparmor.js';
+import { findProgram } from '@incus/drivers/host/programs/find-program.js';
+import { apparmorOutcome, failure, ok, type Outcome, probePrograms, type Probes, warning } from '@incus/drivers/host/checks/host-check.js';
+import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/disks/idmapped-mounts.js';
+import { readKernelFeatures } from '@incus/drivers/host/kernel/kernel.js';
+import { installAdvice } from '@incus/drivers/host/programs/packages.js';
 import { findLxcfs, lackOfInterception, lxcVersion } from '@incus/drivers/instance/lxc/lxc-host.js';
 import type { Paths } from '../../config/settings.js';
 import { COUNT_MIN, subordinateRange } from '../../instances/id-maps/id-maps.js';

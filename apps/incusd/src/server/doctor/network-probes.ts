@@ -1,6 +1,6 @@
-import { findProgram } from '@incus/drivers/host/find-program.js';
-import { failure, ok, type Outcome, probePrograms, type Probes, warning } from '@incus/drivers/host/host-check.js';
-import { probeModules } from '@incus/drivers/host/module-check.js';
+import { findProgram } from '@incus/drivers/host/programs/find-program.js';
+import { failure, ok, type Outcome, probePrograms, type Probes, warning } from '@incus/drivers/host/checks/host-check.js';
+import { probeModules } from '@incus/drivers/host/checks/module-check.js';
 import { blockedForwarding } from '@incus/drivers/network/bridge/blocked-forwarding.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 

@@ -1,8 +1,8 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { failure, ok, type Outcome, probePrograms, type Probes } from '@incus/drivers/host/host-check.js';
-import { isPresent } from '@incus/drivers/host/if-present.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { failure, ok, type Outcome, probePrograms, type Probes } from '@incus/drivers/host/checks/host-check.js';
+import { isPresent } from '@incus/drivers/host/files/if-present.js';
 import { findNvidiaTools } from '@incus/drivers/instance/lxc/nvidia-runtime.js';
 import { tpmAuthorityOf } from '@incus/drivers/instance/qemu/devices/tpm-certificates.js';
 

@@ -1,5 +1,5 @@
-import { failure, probePrograms, type Probes } from '@incus/drivers/host/host-check.js';
-import { probeModules } from '@incus/drivers/host/module-check.js';
+import { failure, probePrograms, type Probes } from '@incus/drivers/host/checks/host-check.js';
+import { probeModules } from '@incus/drivers/host/checks/module-check.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 
 /** What the daemon knows about its storage drivers. */

@@ -5,28 +5,28 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { findStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
-import { insertVolumeSnapshot, type NewStorageVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { insertVolumeSnapshot, type NewStorageVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import {
   findStorageVolume,
   getStorageVolume,
   insertStorageVolume,
   type NewStorageVolume,
   type StorageVolumeRecord,
-} from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { demandInProject } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { nested } from '../../volumes/nested.js';
-import { requireCountedSize } from '../counted-size.js';
-import { volumeEvent } from '../custom-volumes.js';
-import { requireFitToDepend } from '../dependent-rules.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { refOf } from '../volume-names.js';
-import { VolumeNotes } from '../volume-notes.js';
-import { VolumeTurns } from '../volume-turns.js';
+import { nested } from '../core/nested.js';
+import { requireCountedSize } from '../core/counted-size.js';
+import { volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { requireFitToDepend } from '../core/dependent-rules.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { refOf } from '../core/volume-names.js';
+import { VolumeNotes } from '../custom-volumes/volume-notes.js';
+import { VolumeTurns } from '../custom-volumes/volume-turns.js';
 
 /** A volume that is created with a new instance. */
 export interface ArrivingVolume {

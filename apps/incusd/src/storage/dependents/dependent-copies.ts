@@ -4,15 +4,15 @@ import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
 import { volumeDisks } from '@incus/db/repositories/admission/volume-claims.js';
-import { type DependentOwner, dependentsOf } from '@incus/db/repositories/dependent-volumes.js';
-import type { InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { type DependentOwner, dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
+import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
-import { knownConfig } from '../../volumes/known-config.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { VolumeCopyService } from '../volume-copy.service.js';
+import { knownConfig } from '../core/known-config.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { VolumeCopyService } from '../volume-copies/volume-copy.service.js';
 import { type ArrivingVolume, freePlaceOf, type VolumePlace } from './dependent-arrivals.js';
 
 export interface DependentCopy {

@@ -1,22 +1,22 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
-import { type DependentOwner, dependentsOf } from '@incus/db/repositories/dependent-volumes.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { admitVolumeMove } from '@incus/db/repositories/storage-volumes.repository.js';
+import { type DependentOwner, dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { admitVolumeMove } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { demandInProject } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { demandVolumeFiles } from '../../access/referenced-objects.js';
 import { Log } from '../../log.js';
-import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
-import { nested } from '../../volumes/nested.js';
-import { BackupFiles } from '../../volumes/backups/backup-files.js';
-import { volumeOwner } from '../../volumes/owner-key.js';
-import { requireFitToDepend } from '../dependent-rules.js';
-import type { VolumeMovePlan } from '../volume-move-planner.js';
-import { type Rows, VolumeMover } from '../volume-mover.js';
-import { VolumeTurns } from '../volume-turns.js';
+import { ForeignObjects } from '../core/foreign-objects.port.js';
+import { nested } from '../core/nested.js';
+import { ExportFiles } from '../exports/export-files.js';
+import { volumeOwner } from '../core/owner-key.js';
+import { requireFitToDepend } from '../core/dependent-rules.js';
+import type { VolumeMovePlan } from '../volume-copies/volume-move-planner.js';
+import { type Rows, VolumeMover } from '../volume-copies/volume-mover.js';
+import { VolumeTurns } from '../custom-volumes/volume-turns.js';
 import { freePlaceOf } from './dependent-arrivals.js';
 
 /** The dependent volumes that get a different pool, project or name with their instance, on its member. @throws Fault */
@@ -49,7 +49,7 @@ export class DependentMoves {
   constructor(
     @Inject(VolumeTurns) private readonly turns: VolumeTurns,
     @Inject(VolumeMover) private readonly mover: VolumeMover,
-    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
     @ForeignObjects private readonly foreign: ForeignObjects,
     @Log private readonly log: Log,
   ) {}

@@ -1,17 +1,17 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { deleteStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { deleteStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
-import { BackupFiles } from '../../volumes/backups/backup-files.js';
-import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
-import { nested } from '../../volumes/nested.js';
-import { removeWithSnapshots, volumeEvent } from '../custom-volumes.js';
-import { DaemonVolumes } from '../daemon-storage-volumes.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { refOf, volumePlace } from '../volume-names.js';
-import { VolumeNotes } from '../volume-notes.js';
+import { ExportFiles } from '../exports/export-files.js';
+import { ForeignObjects } from '../core/foreign-objects.port.js';
+import { nested } from '../core/nested.js';
+import { removeWithSnapshots, volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { refOf, volumePlace } from '../core/volume-names.js';
+import { VolumeNotes } from '../custom-volumes/volume-notes.js';
 import { DependentTurns, type Owner } from './dependent-turns.js';
 
 /** Deletes the dependent volumes of an instance with it. */
@@ -21,7 +21,7 @@ export class DependentRemoval {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DependentTurns) private readonly turns: DependentTurns,
     @Inject(VolumeNotes) private readonly notes: VolumeNotes,
-    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}

@@ -2,23 +2,23 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listInstanceSnapshots } from '@incus/db/repositories/instance-snapshots.repository.js';
+import { listInstanceSnapshots } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import {
   deleteVolumeSnapshot,
   findVolumeSnapshot,
   insertVolumeSnapshot,
   renameVolumeSnapshot,
-} from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { ForeignObjects } from '../../volumes/foreign-objects.port.js';
-import { nested } from '../../volumes/nested.js';
-import type { SnapshotChange } from '../../volumes/snapshots/snapshot-kind.js';
-import { VolumeNotes } from '../volume-notes.js';
+import { ForeignObjects } from '../core/foreign-objects.port.js';
+import { nested } from '../core/nested.js';
+import type { SnapshotChange } from '../snapshots/snapshot-kind.js';
+import { VolumeNotes } from '../custom-volumes/volume-notes.js';
 import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
-import { volumeSnapshotEvent } from '../volume-snapshots/volume-snapshot-render.js';
+import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { currentDependents, DependentTurns, type Owner } from './dependent-turns.js';
 
 /**

@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
-import { type Dependent, dependentsOf } from '@incus/db/repositories/dependent-volumes.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { type Dependent, dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
-import { type ReaderPolicy, VolumeTurns } from '../volume-turns.js';
+import { type ReaderPolicy, VolumeTurns } from '../custom-volumes/volume-turns.js';
 
 const BRIEF_WAIT_MS = 5_000;
 

@@ -2,17 +2,17 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { findVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
+import { findVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import type { FileTree, FileTrees } from '../../files/file-tree.js';
 import { StoreOf } from '../../store.port.js';
-import { findVolume, volumeEvent } from '../custom-volumes.js';
-import { DaemonVolumes } from '../daemon-storage-volumes.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { refOf, requireCustom } from '../volume-names.js';
-import { VolumeTurns } from '../volume-turns.js';
+import { findVolume, volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { refOf, requireCustom } from '../core/volume-names.js';
+import { VolumeTurns } from '../custom-volumes/volume-turns.js';
 
 /** File access to custom volumes. `volume/snapshot` as the name gives read-only access to a snapshot. */
 @Injectable()

@@ -4,18 +4,18 @@ import type { Operation as OperationRecord } from '@incus/api/server/operation.j
 import type { StorageVolumePost, StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { volumeBackups } from '@incus/db/repositories/backups.repository.js';
-import { findNode, findNodeById, type NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { findRemoteVolume } from '@incus/db/repositories/remote-volumes.js';
-import { findVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
+import { volumeBackups } from '@incus/db/repositories/storage/exports.repository.js';
+import { findNode, findNodeById, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findRemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
+import { findVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import {
   customVolumeUsers,
   findStorageVolume,
   getStorageVolume,
   membersOfVolume,
   type StorageVolumeRecord,
-} from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandInProject } from '../../access/authorizer.js';
@@ -26,7 +26,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { addressOf, type NamedVolume, requireCustom } from '../volume-names.js';
+import { addressOf, type NamedVolume, requireCustom } from '../core/volume-names.js';
 import { VolumeSinkService } from './volume-sink.service.js';
 
 /** The source answers as soon as it has looked the volume up. */

@@ -4,10 +4,10 @@ import type { Operation as OperationRecord } from '@incus/api/server/operation.j
 import type { StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { findRemoteVolume, remoteDriverOf } from '@incus/db/repositories/remote-volumes.js';
-import { findStorageVolume, type VolumeKey } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findRemoteVolume, remoteDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { findStorageVolume, type VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { demandVolumeFiles, demandVolumeRefresh } from '../../access/referenced-objects.js';

@@ -5,19 +5,19 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { getStoragePool } from '@incus/db/repositories/storage-pools.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import {
   insertVolumeSnapshot,
   listVolumeSnapshots,
   type NewStorageVolumeSnapshot,
-} from '@incus/db/repositories/storage-volume-snapshots.repository.js';
+} from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import {
   findStorageVolume,
   getStorageVolume,
   insertStorageVolume,
   type StorageVolumeRecord,
-} from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
@@ -26,30 +26,30 @@ import { suitableTypes, type TransferScope } from '@incus/drivers/storage/contra
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandVolumeRefresh } from '../../access/referenced-objects.js';
-import type { MigrationIndex } from '../../volumes/migration/migration-index.js';
-import { dialledOperation, type MigrationLink } from '../../volumes/migration/migration-link.js';
-import { Migrations } from '../../volumes/migration/migrations.js';
-import { acceptOffer, offeredSnapshots } from '../../volumes/migration/negotiation.js';
-import { progressOn } from '../../volumes/migration/transfer-progress.js';
+import type { MigrationIndex } from '../migration/migration-index.js';
+import { dialledOperation, type MigrationLink } from '../migration/migration-link.js';
+import { Migrations } from '../migration/migrations.js';
+import { acceptOffer, offeredSnapshots } from '../migration/negotiation.js';
+import { progressOn } from '../migration/transfer-progress.js';
 import type { Operation } from '../../operations/operation.js';
 import { StoreOf } from '../../store.port.js';
-import { knownConfig } from '../../volumes/known-config.js';
-import { compareSnapshots } from '../../volumes/snapshots/compare-snapshots.js';
-import { Snapshots } from '../../volumes/snapshots/snapshots.js';
-import { checkFree, removeWithSnapshots, requestedContent, volumeEvent } from '../custom-volumes.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { refOf, specOf } from '../volume-names.js';
-import { type OwnVolume, VolumeNotes } from '../volume-notes.js';
+import { knownConfig } from '../core/known-config.js';
+import { compareSnapshots } from '../snapshots/compare-snapshots.js';
+import { Snapshots } from '../snapshots/snapshots.js';
+import { checkFree, removeWithSnapshots, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { refOf, specOf } from '../core/volume-names.js';
+import { type OwnVolume, VolumeNotes } from '../custom-volumes/volume-notes.js';
 import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
-import { snapshotRef, volumeSnapshotEvent } from '../volume-snapshots/volume-snapshot-render.js';
-import { VolumeTurns } from '../volume-turns.js';
-import { isUsedByRunning } from '../volume-users.js';
+import { snapshotRef, volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
+import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { isUsedByRunning } from '../core/volume-users.js';
 import { travelTypes } from './volume-travel.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
-import { requireCountedSize } from '../counted-size.js';
-import { reconcileVolumeSize } from '../disk-size-setting.js';
-import { refuseDependent } from '../dependent-rules.js';
+import { requireCountedSize } from '../core/counted-size.js';
+import { reconcileVolumeSize } from '../core/disk-size-setting.js';
+import { refuseDependent } from '../core/dependent-rules.js';
 
 type Arriving = Omit<NewStorageVolumeSnapshot, 'volumeId' | 'config' | 'description'>;
 

@@ -1,8 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
 import type { StorageVolumePostTarget } from '@incus/api/storage/storage-volume.js';
-import { findVolumeSnapshot, type StorageVolumeSnapshotRecord } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import {
+  findVolumeSnapshot,
+  type StorageVolumeSnapshotRecord,
+} from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { VolumeBackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { diskBytesIn } from '@incus/drivers/disk/disk-file.js';
@@ -10,18 +13,18 @@ import type { MigratedSnapshot } from '@incus/drivers/storage/transport/migratio
 import { suitableTypes } from '@incus/drivers/storage/contract/transfers.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandVolumeFiles } from '../../access/referenced-objects.js';
-import { dialledOperation, type MigrationLink } from '../../volumes/migration/migration-link.js';
-import { Migrations } from '../../volumes/migration/migrations.js';
-import { offerVolume } from '../../volumes/migration/negotiation.js';
-import { progressOn } from '../../volumes/migration/transfer-progress.js';
+import { dialledOperation, type MigrationLink } from '../migration/migration-link.js';
+import { Migrations } from '../migration/migrations.js';
+import { offerVolume } from '../migration/negotiation.js';
+import { progressOn } from '../migration/transfer-progress.js';
 import type { Operation } from '../../operations/operation.js';
 import { StoreOf } from '../../store.port.js';
-import { findVolume } from '../custom-volumes.js';
-import { activePath, type UsablePool } from '../../volumes/usable-pool.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { describeVolume } from '../volume-backups/volume-backup-render.js';
-import { addressOf, type NamedVolume, refOf, requireCustom } from '../volume-names.js';
-import { VolumeTurns } from '../volume-turns.js';
+import { findVolume } from '../custom-volumes/custom-volumes.js';
+import { activePath, type UsablePool } from '../core/usable-pool.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { describeVolume } from '../volume-exports/volume-export-render.js';
+import { addressOf, type NamedVolume, refOf, requireCustom } from '../core/volume-names.js';
+import { VolumeTurns } from '../custom-volumes/volume-turns.js';
 import { travelTypes } from './volume-travel.js';
 
 interface Sent {

@@ -1,6 +1,6 @@
-import type { VolumeContentType } from '@incus/db/repositories/storage-volumes.repository.js';
+import type { VolumeContentType } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { diskType, type TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
-import type { UsablePool } from '../../volumes/usable-pool.js';
+import type { UsablePool } from '../core/usable-pool.js';
 
 /** Custom volumes are transferred as ZFS streams where possible. Otherwise files go by rsync, and disks and ISOs as bytes. */
 export const travelTypes = ({ driver, spec }: UsablePool, content: VolumeContentType): readonly TransferType[] =>

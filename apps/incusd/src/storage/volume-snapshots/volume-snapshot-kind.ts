@@ -10,19 +10,19 @@ import {
   listExpiringVolumeSnapshots,
   listVolumeSnapshots,
   renameVolumeSnapshot,
-} from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { volumeOwner } from '../../volumes/owner-key.js';
-import type { ExpiringSnapshot, SnapshotKind, StoredSnapshot, WantedSnapshot } from '../../volumes/snapshots/snapshot-kind.js';
-import { DaemonVolumes } from '../daemon-storage-volumes.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { refOf } from '../volume-names.js';
-import { VolumeTurns } from '../volume-turns.js';
-import { snapshotRef, volumeSnapshotEvent } from './volume-snapshot-render.js';
-import { refuseDependent, refuseInstanceSnapshot } from '../dependent-rules.js';
+import { volumeOwner } from '../core/owner-key.js';
+import type { ExpiringSnapshot, SnapshotKind, StoredSnapshot, WantedSnapshot } from '../snapshots/snapshot-kind.js';
+import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { refOf } from '../core/volume-names.js';
+import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { snapshotRef, volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
+import { refuseDependent, refuseInstanceSnapshot } from '../core/dependent-rules.js';
 
 /** The parts of snapshots that are specific to custom volumes. */
 @Injectable()

@@ -12,10 +12,10 @@ import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { mergePatch } from '../../http/patch.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../../http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
-import { etagOfVolumeSnapshot } from './volume-snapshot-render.js';
+import { etagOfVolumeSnapshot } from '../custom-volumes/volume-snapshot-render.js';
 import { VolumeSourceService } from '../volume-migration/volume-source.service.js';
-import type { NamedVolume } from '../volume-names.js';
-import { VolumeOfPath } from '../volume-of-path.js';
+import type { NamedVolume } from '../core/volume-names.js';
+import { VolumeOfPath } from '../core/volume-of-path.js';
 import { VolumeSnapshotsService } from './volume-snapshots.service.js';
 
 @Controller('1.0/storage-pools/:pool/volumes/:type/:volume/snapshots')

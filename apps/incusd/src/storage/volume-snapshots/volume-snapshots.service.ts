@@ -14,26 +14,26 @@ import {
   listVolumeSnapshots,
   type StorageVolumeSnapshotRecord,
   updateVolumeSnapshot,
-} from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { VolumeNotes } from '../volume-notes.js';
-import { requireAllowed } from '../../volumes/restrictions.js';
-import { Snapshots } from '../../volumes/snapshots/snapshots.js';
-import { findVolume } from '../custom-volumes.js';
-import { PoolMounts } from '../pool-mounts.js';
-import { addressOf, diskName, type NamedVolume, projectOfVolume, requireCustom, refOf } from '../volume-names.js';
-import { isUsedByRunning } from '../volume-users.js';
+import { VolumeNotes } from '../custom-volumes/volume-notes.js';
+import { requireAllowed } from '../core/restrictions.js';
+import { Snapshots } from '../snapshots/snapshots.js';
+import { findVolume } from '../custom-volumes/custom-volumes.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { addressOf, diskName, type NamedVolume, projectOfVolume, requireCustom, refOf } from '../core/volume-names.js';
+import { isUsedByRunning } from '../core/volume-users.js';
 import { VolumeSnapshotKind } from './volume-snapshot-kind.js';
-import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from './volume-snapshot-render.js';
-import { requireCountedSize } from '../counted-size.js';
-import { reconcileVolumeSize } from '../disk-size-setting.js';
-import { refuseInstanceSnapshot } from '../dependent-rules.js';
+import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
+import { requireCountedSize } from '../core/counted-size.js';
+import { reconcileVolumeSize } from '../core/disk-size-setting.js';
+import { refuseInstanceSnapshot } from '../core/dependent-rules.js';
 
 interface Found {
   readonly volume: StorageVolumeRecord;

@@ -7,16 +7,16 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { CountedProfile } from '@incus/api/projects/project-limits.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
-import { judgedInstances } from '../project-contents.repository.js';
-import { findProject } from '../projects.repository.js';
-import type { StorageVolumeRecord, VolumeKey } from '../storage-volume-rows.js';
+import { judgedInstances } from '../projects/project-contents.repository.js';
+import { findProject } from '../projects/projects.repository.js';
+import type { StorageVolumeRecord, VolumeKey } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
 import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAllowed, requireVolumeOptions } from './project-rules.js';
 import { holdersOf, instancesNaming, isExclusive, requireVolumes, volumeDisks } from './volume-claims.js';
-import { refuseWitness } from '../witnesses.js';
+import { refuseWitness } from '../cluster/witnesses.js';
 import { requireReplicationAllowed } from './replication-rules.js';
-import type { BucketRecord } from '../storage-bucket-rows.js';
+import type { BucketRecord } from '../storage/storage-bucket-rows.js';
 
 /** The part of {@link admitInstance} that is about limits and restrictions. @throws Fault `invalid` */
 export function requireInstanceAllowed(view: View, { before, after }: Change<JudgedInstance>): void {

@@ -13,10 +13,10 @@ import {
 } from '@incus/api/projects/project-limits.js';
 import { allowedGroups, blocks, checkRestrictions, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { networkTypeOfCode } from '@incus/api/networks/network-types.js';
-import { configJson, parseConfig } from '../config-rows.js';
-import { findNodeById } from '../nodes.repository.js';
-import { contentsOf } from '../project-contents.repository.js';
-import { effectiveProjectOf, findProject, type ProjectRecord } from '../projects.repository.js';
+import { configJson, parseConfig } from '../core/config-rows.js';
+import { findNodeById } from '../cluster/nodes.repository.js';
+import { contentsOf } from '../projects/project-contents.repository.js';
+import { effectiveProjectOf, findProject, type ProjectRecord } from '../projects/projects.repository.js';
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
 

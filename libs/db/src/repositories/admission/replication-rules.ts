@@ -5,8 +5,8 @@ import { replicationEntries } from '@incus/api/instances/replication-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { View } from '../../store/store.js';
-import { findNode } from '../nodes.repository.js';
-import { refuseWitness } from '../witnesses.js';
+import { findNode } from '../cluster/nodes.repository.js';
+import { refuseWitness } from '../cluster/witnesses.js';
 import { requireMemberAllowed } from './project-rules.js';
 
 const added = (before: ConfigMap | undefined, after: ConfigMap): string[] =>

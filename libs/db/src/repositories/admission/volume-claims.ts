@@ -2,13 +2,13 @@
 import { faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
-import { judgedInstances } from '../project-contents.repository.js';
-import { effectiveProject } from '../projects.repository.js';
-import { findStorageVolume, type StorageVolumeRecord } from '../storage-volume-rows.js';
+import { judgedInstances } from '../projects/project-contents.repository.js';
+import { effectiveProject } from '../projects/projects.repository.js';
+import { findStorageVolume, type StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
-import { ownerOfDependent } from '../dependent-volumes.js';
+import { ownerOfDependent } from '../storage/dependent-volumes.js';
 
 type VolumeName = Pick<StorageVolumeRecord, 'pool' | 'project' | 'name'>;
 

@@ -1,5 +1,5 @@
 import { WARNING_TYPES } from '@incus/api/server/warning-types.js';
-import { NODE_ROLES } from '../../repositories/nodes.repository.js';
+import { NODE_ROLES } from '../../repositories/cluster/nodes.repository.js';
 import type { Connection } from '../../sqlite/connection.js';
 import type { SourceDatabase } from '../source-database.js';
 import { foreignTables, writeTakenDatabase } from '../taken-database.js';

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { bytesOfDisk } from '../disk-file.js';
 import type { ByteRange } from '../disk-moment.js';
 import { BlockSet } from './block-set.js';

@@ -1,7 +1,7 @@
 import type { BigIntStats } from 'node:fs';
 import { open, readdir, stat } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { flushFile } from '../flush-file.js';
 
 /** Longer than a step of the kernel's clock for file times, and than one of a file system that stores whole seconds. */

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
-import { loadKernelModules } from '../kernel.js';
+import { loadKernelModules } from '../kernel/kernel.js';
 import { PCI_DEVICES } from '../resources/pci.js';
 import { SysTree } from '../resources/sys-tree.js';
 

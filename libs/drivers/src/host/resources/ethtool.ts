@@ -1,4 +1,4 @@
-import { run } from '../process.js';
+import { run } from '../programs/process.js';
 
 /** What a driver says about a port; absent where it does not. Numbers are the kernel's (linux/ethtool.h). */
 export interface EthtoolPort {

@@ -5,7 +5,7 @@ import type {
   ResourcesGpuCardMdev,
   ResourcesGpuCardNvidia,
 } from '@incus/api/host/resources.js';
-import { run } from '../process.js';
+import { run } from '../programs/process.js';
 import type { DeviceNames } from './device-names.js';
 import { deviceIds, PCI_DEVICES } from './pci.js';
 import { type FoundDevice, physicalFunction, readSriov, withVirtualFunctions } from './sriov.js';

@@ -1,5 +1,5 @@
 import type { ResourcesSystem } from '@incus/api/host/resources.js';
-import { run } from '../process.js';
+import { run } from '../programs/process.js';
 import type { SysTree } from './sys-tree.js';
 
 const DMI = '/sys/class/dmi/id';

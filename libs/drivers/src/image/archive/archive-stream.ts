@@ -4,7 +4,7 @@ import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { invalid, messageOf } from '@incus/base/fault.js';
-import { NOBODY, startReader } from '../../host/process.js';
+import { NOBODY, startReader } from '../../host/programs/process.js';
 import { detectPacking } from './compression.js';
 import { corrupt } from './corrupt-archive.js';
 

@@ -2,7 +2,7 @@
 import { chmod, chown, lstat, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { NOBODY } from '../../host/process.js';
+import { NOBODY } from '../../host/programs/process.js';
 import { bytesOfDisk, type VolumeDisk } from '../../disk/disk-file.js';
 import { type CheckedDisk, checkDisk } from './disk-check.js';
 import { unreadable } from './disk-faults.js';

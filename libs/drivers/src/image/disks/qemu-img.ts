@@ -1,7 +1,7 @@
 /** Runs `qemu-img` on files from strangers: without privileges, with the format named, and within limits. */
 import { Fault, invalid } from '@incus/base/fault.js';
-import { notStarted } from '../../host/missing-program.js';
-import { type RunningProcess, start, startReader } from '../../host/process.js';
+import { notStarted } from '../../host/programs/missing-program.js';
+import { type RunningProcess, start, startReader } from '../../host/programs/process.js';
 import { letNobodyRead } from '../archive/archive-stream.js';
 
 export interface ConversionOptions {

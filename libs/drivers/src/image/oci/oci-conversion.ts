@@ -3,7 +3,7 @@ import { join, posix } from 'node:path';
 import { type OciReference, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { formatByteSize } from '@incus/api/values/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { run, runOk } from '../../host/process.js';
+import { run, runOk } from '../../host/programs/process.js';
 import { RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { packSplitImage } from '../packing/image-pack.js';
 import type { ReceivedImage } from '../packing/image-upload.js';

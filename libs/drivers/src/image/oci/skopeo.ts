@@ -2,8 +2,8 @@ import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { authFileOf, type OciReference, type Registry, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
-import { run } from '../../host/process.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { run } from '../../host/programs/process.js';
 import { digestOf } from './oci-manifest.js';
 
 export interface RegistryAccess {

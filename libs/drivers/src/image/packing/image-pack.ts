@@ -7,12 +7,12 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { formatYaml } from '@incus/base/yaml-text.js';
-import { type RunningProcess, start } from '../../host/process.js';
+import { type RunningProcess, start } from '../../host/programs/process.js';
 import { diskBytesIn, holdsDisk, requireDisk } from '../../disk/disk-file.js';
 import { PACKED_DISK, RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { packDisk } from '../disks/disk-image.js';
 import { gzip } from '../archive/gzip.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 /** A volume to be made into an image. */
 export interface PackRequest {

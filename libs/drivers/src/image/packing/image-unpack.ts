@@ -1,7 +1,7 @@
 import { chmod, lstat, mkdir, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
-import { start, type RunningProcess } from '../../host/process.js';
+import { start, type RunningProcess } from '../../host/programs/process.js';
 import { fileDisk, type VolumeDisk } from '../../disk/disk-file.js';
 import { ArchivePolicy, type ArchiveArea, PACKED_DISK, type UnpackLimits } from '../archive/archive-policy.js';
 import { GatheringWriter, openArchive } from '../archive/archive-stream.js';
@@ -9,7 +9,7 @@ import { detectPacking } from '../archive/compression.js';
 import { unpackDisk } from '../disks/disk-image.js';
 import { encodeEntry, endOfArchive, padding, type TarEntry } from '../archive/tar-format.js';
 import { TarReader } from '../archive/tar-reader.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 /** Where an unpacked image comes from: the files in INCUS_DIR/images. */
 export interface ImageArchives {

@@ -5,7 +5,7 @@
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid, messageOf } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { normalName, RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { ConfinedTree } from '../archive/confined-tree.js';

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/instances/bitmap.js';
-import type { ConnectOptions } from '../../host/unix-connection.js';
+import type { ConnectOptions } from '../../host/sockets/unix-connection.js';
 import type { InstanceDriver } from '../driver.js';
 import type { InstanceSpec } from '../spec/instance-spec.js';
 

@@ -1,4 +1,4 @@
-import type { UsageReading } from '../../host/usage-counters.js';
+import type { UsageReading } from '../../host/usage/usage-counters.js';
 import type { InstanceDriver } from '../driver.js';
 import type { InstanceSpec } from '../spec/instance-spec.js';
 

@@ -1,6 +1,6 @@
 import { crc32c } from '@incus/base/crc32.js';
 import { parseMemoryLimit } from '@incus/api/instances/instance-limits.js';
-import type { UsageReading } from '../../host/usage-counters.js';
+import type { UsageReading } from '../../host/usage/usage-counters.js';
 import type { InstanceSpec } from '../spec/instance-spec.js';
 
 const MiB = 1024 ** 2;

@@ -6,7 +6,7 @@ import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, Instanc
 import type { Guest, GuestConnecting, GuestEvent, GuestRecognizing, GuestServing } from '../capabilities/guest-connections.js';
 import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
 import type { UsageReader } from '../capabilities/usage-reading.js';
-import type { UsageReading } from '../../host/usage-counters.js';
+import type { UsageReading } from '../../host/usage/usage-counters.js';
 import { connectionFailed, type PortTarget } from '../port-target.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { InstanceSpec, InstanceType } from '../spec/instance-spec.js';

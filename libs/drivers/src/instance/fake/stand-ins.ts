@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../host/detached.js';
+import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../host/kernel/detached.js';
 import { requireLease } from '../lease/member-lease.js';
 import { readRunRecord } from '../run-record.js';
 

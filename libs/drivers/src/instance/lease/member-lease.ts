@@ -2,7 +2,7 @@ import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import { isRunning, startDetached } from '../../host/detached.js';
+import { isRunning, startDetached } from '../../host/kernel/detached.js';
 
 const GUARD_WAIT_MS = 10_000;
 const GUARD_LOOK_MS = 10;

@@ -1,6 +1,6 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { listItems } from '@incus/api/values/go-text.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { FamilyAddressing, NicSpec } from '../spec/nic.js';
 import type { ApplicationFiles } from './application-files.js';

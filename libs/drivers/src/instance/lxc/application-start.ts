@@ -3,7 +3,7 @@ import { constants as system } from 'node:os';
 import { join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { ConfinedTree } from '../../image/archive/confined-tree.js';
 import type { ApplicationSpec, ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { instanceCredentials } from '@incus/api/instances/systemd-credentials.js';
 import type { Undo } from '@incus/base/undo.js';
-import { bindReadOnly, unmountFileSystem } from '../../host/mount.js';
+import { bindReadOnly, unmountFileSystem } from '../../host/disks/mount.js';
 import { rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';

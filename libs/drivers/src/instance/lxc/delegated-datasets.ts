@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
-import { runOk } from '../../host/process.js';
+import { runOk } from '../../host/programs/process.js';
 
 /**
  * Attaches exactly these ZFS datasets to the user namespace of a running container.

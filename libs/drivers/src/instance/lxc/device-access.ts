@@ -1,6 +1,6 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { deviceNumber } from '../../host/device-number.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';

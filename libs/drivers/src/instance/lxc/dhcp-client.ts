@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { leaveService } from '../../host/cgroup.js';
-import { isRunning, type ProcessIdentity, signalProcess } from '../../host/detached.js';
-import { ifPresent } from '../../host/if-present.js';
-import { run } from '../../host/process.js';
+import { leaveService } from '../../host/kernel/cgroup.js';
+import { isRunning, type ProcessIdentity, signalProcess } from '../../host/kernel/detached.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { run } from '../../host/programs/process.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { ApplicationFiles } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';

@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { disksOf, wholeDisk } from '../../host/backing-disks.js';
+import { disksOf, wholeDisk } from '../../host/disks/backing-disks.js';
 import type { DiskLimits } from '../spec/disk.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { CgroupSetting, LimitHost } from './lxc-limits.js';

@@ -1,6 +1,6 @@
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import type { CgroupLayout } from '../../host/cgroup.js';
+import type { CgroupLayout } from '../../host/kernel/cgroup.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 
 /** Checks the `image.requirements.*` keys. @throws Fault `invalid` if the container does not meet one */

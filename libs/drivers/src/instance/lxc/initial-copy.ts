@@ -1,8 +1,8 @@
 import { type FileHandle, lstat, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
-import { run } from '../../host/process.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { run } from '../../host/programs/process.js';
 import { writingOnlyIn } from '../../storage/transport/enclosure.js';
 import { idMapText } from '../spec/id-range.js';
 import type { ContainerRoot, Ownership } from '../spec/made-source.js';

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { isRunning, type ProcessIdentity, signalProcess } from '../../host/detached.js';
-import { ifPresent } from '../../host/if-present.js';
-import { run } from '../../host/process.js';
+import { isRunning, type ProcessIdentity, signalProcess } from '../../host/kernel/detached.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { run } from '../../host/programs/process.js';
 import type { RunRecord } from '../run-record.js';
 import { interceptionPolicy } from './interception.js';
 import type { InstanceFiles } from './lxc-start.js';

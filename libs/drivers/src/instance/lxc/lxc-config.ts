@@ -1,13 +1,13 @@
 import { invalid } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { ContainerSpec, InitSpec } from '../spec/instance-spec.js';
-import { rawRules } from '../../host/apparmor.js';
+import { rawRules } from '../../host/kernel/apparmor.js';
 import { single } from '../nics/routed-addresses.js';
 import type { IdRange } from '../spec/id-range.js';
 import { kernelParent } from '../spec/device-changes.js';
 import type { NicSpec, RoutedAddresses } from '../spec/nic.js';
 import type { MountSpec } from '../spec/mount.js';
-import type { CgroupLayout } from '../../host/cgroup.js';
+import type { CgroupLayout } from '../../host/kernel/cgroup.js';
 import type { CgroupSetting } from './lxc-limits.js';
 import { INIT_PATH } from './application-files.js';
 import { bpffsArguments, delegatesBpf } from './bpf-delegation.js';

@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream';
-import { startControlled } from '../../host/process.js';
+import { startControlled } from '../../host/programs/process.js';
 import type { ConsoleSession } from '../sessions.js';
 import type { LxcPaths } from './lxc-start.js';
 

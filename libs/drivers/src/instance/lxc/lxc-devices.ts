@@ -1,8 +1,8 @@
 import { Fault } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { ipBatch } from '../../host/ip.js';
-import { run } from '../../host/process.js';
-import type { ProcessIdentity } from '../../host/detached.js';
+import { ipBatch } from '../../host/network/ip.js';
+import { run } from '../../host/programs/process.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { NicSpec } from '../spec/nic.js';
 import { type DeviceChanges, hasHostSide } from '../spec/device-changes.js';
@@ -13,7 +13,7 @@ import { innerLines } from '../nics/routed-addresses.js';
 import { mountTargetAsync } from './mount-target.js';
 import type { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
-import { ignoreRouters } from '../../host/forwarding.js';
+import { ignoreRouters } from '../../host/network/forwarding.js';
 
 /** Options that only repeat the defaults of a bind mount. */
 const IMPLIED_OPTIONS: ReadonlySet<string> = new Set([

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
-import { startControlled, type ControlledProcess } from '../../host/process.js';
-import type { ProcessIdentity } from '../../host/detached.js';
+import { startControlled, type ControlledProcess } from '../../host/programs/process.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import type { ExecRequest, ExecSession } from '../sessions.js';
 import { personalityName } from './lxc-config.js';
 import { SocketLoan } from './socket-loan.js';

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { startFileServer } from '../../host/file-server.js';
+import { startFileServer } from '../../host/programs/file-server.js';
 import type { Helper, RunningContainer } from './running-container.js';
 
 /**

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { isRunning, type ProcessIdentity } from '../../host/detached.js';
-import { peerProcess, pidNamespaceOf } from '../../host/pid-namespaces.js';
+import { isRunning, type ProcessIdentity } from '../../host/kernel/detached.js';
+import { peerProcess, pidNamespaceOf } from '../../host/kernel/pid-namespaces.js';
 import type { Guest } from '../capabilities/guest-connections.js';
 import type { RunningContainer } from './running-container.js';
 

@@ -3,11 +3,11 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { release, totalmem, uptime } from 'node:os';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
-import { lackOfApparmor } from '../../host/apparmor.js';
-import { ifInstalled, ifPresent } from '../../host/if-present.js';
-import { detectCgroups, type CgroupLayout } from '../../host/cgroup.js';
-import { type NumaNodes, readNumaNodes } from '../../host/numa-nodes.js';
-import { run } from '../../host/process.js';
+import { lackOfApparmor } from '../../host/kernel/apparmor.js';
+import { ifInstalled, ifPresent } from '../../host/files/if-present.js';
+import { detectCgroups, type CgroupLayout } from '../../host/kernel/cgroup.js';
+import { type NumaNodes, readNumaNodes } from '../../host/resources/numa-nodes.js';
+import { run } from '../../host/programs/process.js';
 import { SHOWN_PATHS, type Lxcfs, type LxcHost } from './lxc-config.js';
 
 /** Facts about this host that do not change while the daemon runs. */

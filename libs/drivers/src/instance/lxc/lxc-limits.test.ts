@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { CgroupController, CgroupVersion } from '../../host/cgroup.js';
+import type { CgroupController, CgroupVersion } from '../../host/kernel/cgroup.js';
 import { changedSettings, cgroupSettings, type LimitHost } from './lxc-limits.js';
 
 const GiB = 1024 ** 3;

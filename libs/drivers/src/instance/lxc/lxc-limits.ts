@@ -1,7 +1,7 @@
 import { parseCpuShare, parseMemoryLimit, parseProcessesLimit, parseSwapLimit } from '@incus/api/instances/instance-limits.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
-import type { CgroupLayout } from '../../host/cgroup.js';
+import type { CgroupLayout } from '../../host/kernel/cgroup.js';
 
 /** One value of one cgroup file. */
 export interface CgroupSetting {

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 /** How much of the end of a log is searched for errors, in bytes. */
 const LOG_TAIL_BYTES = 256 * 1024;

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { getSystemErrorName } from 'node:util';
 import { libc } from '../../host/libc.js';
-import { start } from '../../host/process.js';
+import { start } from '../../host/programs/process.js';
 import { connectionFailed, type PortTarget } from '../port-target.js';
 import type { Helper, RunningContainer } from './running-container.js';
 

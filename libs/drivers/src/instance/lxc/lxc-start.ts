@@ -1,8 +1,8 @@
 import { chmod, mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
-import { run } from '../../host/process.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { run } from '../../host/programs/process.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { startCommands } from '../nics/host-interface.js';
 import { requireLease } from '../lease/member-lease.js';

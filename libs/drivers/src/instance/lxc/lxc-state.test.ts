@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { CgroupController, CgroupLayout, ContainerGroups } from '../../host/cgroup.js';
+import type { CgroupController, CgroupLayout, ContainerGroups } from '../../host/kernel/cgroup.js';
 import { cpuState, figureFiles, memoryState, networkState, startedAt } from './lxc-state.js';
 import type { NicSpec } from '../spec/nic.js';
 import type { AgentInterface } from './sidecar-agent.js';

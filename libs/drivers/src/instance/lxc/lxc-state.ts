@@ -1,6 +1,6 @@
 import type { InstanceState, InstanceStateNetwork, InstanceStateNetworkAddress } from '@incus/api/instances/instance-state.js';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
-import { controllerDir, type CgroupLayout, type ContainerGroups } from '../../host/cgroup.js';
+import { controllerDir, type CgroupLayout, type ContainerGroups } from '../../host/kernel/cgroup.js';
 import type { NicSpec } from '../spec/nic.js';
 import type { AgentInterface } from './sidecar-agent.js';
 

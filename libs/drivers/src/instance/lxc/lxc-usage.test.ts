@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import type { CgroupLayout, CgroupVersion } from '../../host/cgroup.js';
+import type { CgroupLayout, CgroupVersion } from '../../host/kernel/cgroup.js';
 import type { NicSpec } from '../spec/nic.js';
 import { cgroupUsage, containerTraffic } from './lxc-usage.js';
 

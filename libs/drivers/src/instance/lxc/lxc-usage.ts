@@ -1,5 +1,12 @@
-import { type CgroupLayout, type ContainerGroups, controllerDir } from '../../host/cgroup.js';
-import { numberIn, type PhysicalDevices, readKernelFile, type Traffic, trafficIn, type UsageReading } from '../../host/usage-counters.js';
+import { type CgroupLayout, type ContainerGroups, controllerDir } from '../../host/kernel/cgroup.js';
+import {
+  numberIn,
+  type PhysicalDevices,
+  readKernelFile,
+  type Traffic,
+  trafficIn,
+  type UsageReading,
+} from '../../host/usage/usage-counters.js';
 import { hasOtherEnd, hostSideTraffic } from '../nics/nic-traffic.js';
 import type { NicSpec } from '../spec/nic.js';
 

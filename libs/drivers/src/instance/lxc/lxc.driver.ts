@@ -18,22 +18,22 @@ import {
   rootGroups,
   writeGroup,
   type ContainerGroups,
-} from '../../host/cgroup.js';
-import { ifPresent, isPresent } from '../../host/if-present.js';
-import { isRunning, signalProcess, type ProcessIdentity } from '../../host/detached.js';
-import { idmappedMountsAdvice, withoutIdmappedMounts } from '../../host/idmapped-mounts.js';
-import { loadKernelModules } from '../../host/kernel.js';
-import { cpusOfNodes } from '../../host/numa-nodes.js';
-import { oomPriorityOf } from '../../host/oom-score.js';
-import { run, runOk } from '../../host/process.js';
-import { removeSmallFolder } from '../../host/small-folder.js';
+} from '../../host/kernel/cgroup.js';
+import { ifPresent, isPresent } from '../../host/files/if-present.js';
+import { isRunning, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
+import { idmappedMountsAdvice, withoutIdmappedMounts } from '../../host/disks/idmapped-mounts.js';
+import { loadKernelModules } from '../../host/kernel/kernel.js';
+import { cpusOfNodes } from '../../host/resources/numa-nodes.js';
+import { oomPriorityOf } from '../../host/programs/oom-score.js';
+import { run, runOk } from '../../host/programs/process.js';
+import { removeSmallFolder } from '../../host/files/small-folder.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
 import type { Guest, GuestRecognizing } from '../capabilities/guest-connections.js';
 import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
 import type { UsageReader } from '../capabilities/usage-reading.js';
-import { PhysicalDevices, type UsageReading } from '../../host/usage-counters.js';
+import { PhysicalDevices, type UsageReading } from '../../host/usage/usage-counters.js';
 import type { RawConfigChecking } from '../capabilities/raw-config.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';

@@ -1,7 +1,7 @@
 import { readlinkSync } from 'node:fs';
 import { lstat, readlink } from 'node:fs/promises';
 import { invalid } from '@incus/base/fault.js';
-import { ifPresent, isMissing } from '../../host/if-present.js';
+import { ifPresent, isMissing } from '../../host/files/if-present.js';
 import type { MountSpec } from '../spec/mount.js';
 
 /** As many as the kernel follows. */

@@ -9,9 +9,9 @@ import { dirname, join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { shellCommand } from '@incus/base/shell-command.js';
-import { findProgram } from '../../host/find-program.js';
-import { isPresent } from '../../host/if-present.js';
-import { installAdvice } from '../../host/packages.js';
+import { findProgram } from '../../host/programs/find-program.js';
+import { isPresent } from '../../host/files/if-present.js';
+import { installAdvice } from '../../host/programs/packages.js';
 import { rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 

@@ -1,5 +1,5 @@
-import { type CgroupLayout, controllerDir, readGroup } from '../../host/cgroup.js';
-import { readOomScore, writeOomScore } from '../../host/oom-score.js';
+import { type CgroupLayout, controllerDir, readGroup } from '../../host/kernel/cgroup.js';
+import { readOomScore, writeOomScore } from '../../host/programs/oom-score.js';
 import { groupsBelow } from './device-access.js';
 import type { RunningContainer } from './running-container.js';
 

@@ -1,6 +1,6 @@
 import { realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { mountPointsBelow } from '../../host/mount.js';
+import { mountPointsBelow } from '../../host/disks/mount.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { isInDev } from './device-access.js';

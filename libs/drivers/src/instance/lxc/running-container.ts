@@ -1,4 +1,4 @@
-import type { ContainerGroups } from '../../host/cgroup.js';
+import type { ContainerGroups } from '../../host/kernel/cgroup.js';
 import type { StopTarget } from '../driver.js';
 import type { RunRecord } from '../run-record.js';
 import type { DhcpClient } from './dhcp-client.js';

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
-import { start, type RunningProcess } from '../../host/process.js';
-import type { ProcessIdentity } from '../../host/detached.js';
+import { start, type RunningProcess } from '../../host/programs/process.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
 
 /** An interface of a container's network namespace as the agent prints it. */
 export interface AgentInterface {

@@ -1,8 +1,8 @@
 import { chmod, chown, mkdir, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ifPresent } from '../../host/if-present.js';
-import { unmountBelow } from '../../host/mount.js';
-import { runOk } from '../../host/process.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { unmountBelow } from '../../host/disks/mount.js';
+import { runOk } from '../../host/programs/process.js';
 import { idMapText } from '../spec/id-range.js';
 import type { Ownership, Tmpfs } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';

@@ -1,6 +1,6 @@
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open } from 'node:fs/promises';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import type { Ownership } from '../spec/made-source.js';
 
 /** Directories in a volume that a running container may change at the same time. They are used through descriptors, and no link is followed. */

@@ -1,12 +1,12 @@
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { runOk } from '../../host/process.js';
+import { runOk } from '../../host/programs/process.js';
 import { linkAttribute } from '../../network/links/link-files.js';
 import type { NicSpec } from '../spec/nic.js';
 import { routeLine } from './host-routes.js';
 import { familyOf, routedLines } from './routed-addresses.js';
-import { acceptRaKey } from '../../host/forwarding.js';
-import { ipBatch } from '../../host/ip.js';
+import { acceptRaKey } from '../../host/network/forwarding.js';
+import { ipBatch } from '../../host/network/ip.js';
 import { hasHostSide, kernelParent } from '../spec/device-changes.js';
 
 /** Lines for `ip -batch` that set up the host side of a new NIC. */

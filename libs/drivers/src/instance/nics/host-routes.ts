@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { conflict, type Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ipBatch, ipDelete, ipShow } from '../../host/ip.js';
+import { ipBatch, ipDelete, ipShow } from '../../host/network/ip.js';
 import type { NicSpec } from '../spec/nic.js';
 import { LINGER_MS, POLL_MS } from './host-names.js';
 import { familyOf, single } from './routed-addresses.js';

@@ -1,8 +1,8 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { addLinks } from '../../host/added-links.js';
-import { readNote, writeNote } from '../../host/note-file.js';
+import { addLinks } from '../../host/network/added-links.js';
+import { readNote, writeNote } from '../../host/files/note-file.js';
 import { bringUp } from '../../network/links/host-interfaces.js';
 import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/firewall/nic-filter.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';

@@ -1,4 +1,4 @@
-import { numberIn, readKernelFile, type Traffic } from '../../host/usage-counters.js';
+import { numberIn, readKernelFile, type Traffic } from '../../host/usage/usage-counters.js';
 import type { NicSpec } from '../spec/nic.js';
 
 /** The traffic of the NICs that have an interface on the host, where the guest cannot change the counters. As the guest sees it. */

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ipBatch } from '../../host/ip.js';
+import { ipBatch } from '../../host/network/ip.js';
 import { linkAttribute, unlessMissing } from '../../network/links/link-files.js';
 import { createVlan, requireSameVlan, type VlanLink } from '../../network/links/vlan-links.js';
 

@@ -3,8 +3,8 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ipBatch, ipDelete, ipShow } from '../../host/ip.js';
-import { readSysctl, setSysctl } from '../../host/sysctl.js';
+import { ipBatch, ipDelete, ipShow } from '../../host/network/ip.js';
+import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import { contains, networkOf, parseCidr, parseIp } from '../../network/addresses/ip-address.js';
 import type { NicSpec, RoutedAddresses } from '../spec/nic.js';
 

@@ -1,7 +1,7 @@
 import { openVSwitchRefusal } from '@incus/api/devices/nic-checks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import { ipBatch } from '../../host/ip.js';
+import { ipBatch } from '../../host/network/ip.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { SwitchBridge, type SwitchPolicing } from '../../ovsdb/switch-bridge.js';
 import type { NicLimitValues, NicSpec, SwitchPortSpec } from '../spec/nic.js';

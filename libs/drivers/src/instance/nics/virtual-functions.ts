@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
-import { ipBatch } from '../../host/ip.js';
-import { runOk } from '../../host/process.js';
+import { ipBatch } from '../../host/network/ip.js';
+import { runOk } from '../../host/programs/process.js';
 import { SysTree } from '../../host/resources/sys-tree.js';
 import type { VirtualFunctionSpec } from '../spec/nic.js';
 

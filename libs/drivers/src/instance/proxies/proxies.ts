@@ -1,10 +1,10 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
-import { leaveService } from '../../host/cgroup.js';
-import { inspectProcess, signalProcess, type ProcessIdentity } from '../../host/detached.js';
-import { run } from '../../host/process.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { leaveService } from '../../host/kernel/cgroup.js';
+import { inspectProcess, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
+import { run } from '../../host/programs/process.js';
 import type { ProxySpec, RelayedProxy } from '../spec/proxy.js';
 import { addNat, natRuleset, removeNat } from './proxy-nat.js';
 

@@ -1,10 +1,10 @@
 /** What this host has and lacks for VMs, for `incus admin doctor` and `lxd-to-incus`. */
 import type { HostCheck } from '@incus/api/host/doctor.js';
-import { findProgram } from '../../host/find-program.js';
-import { apparmorOutcome, ok, type Outcome, probePrograms, type Probes, runProbes, warning } from '../../host/host-check.js';
-import { probeKvm } from '../../host/kvm-check.js';
-import { hasModule, moduleAdvice, probeModules } from '../../host/module-check.js';
-import { installAdvice } from '../../host/packages.js';
+import { findProgram } from '../../host/programs/find-program.js';
+import { apparmorOutcome, ok, type Outcome, probePrograms, type Probes, runProbes, warning } from '../../host/checks/host-check.js';
+import { probeKvm } from '../../host/checks/kvm-check.js';
+import { hasModule, moduleAdvice, probeModules } from '../../host/checks/module-check.js';
+import { installAdvice } from '../../host/programs/packages.js';
 import { findAgent } from './agent/agent-folder.js';
 import { hasKernelVsock } from './agent/vsock.js';
 import { hasPlatformKey } from './firmware/firmware.js';

@@ -1,5 +1,5 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { readSysctl } from '../../host/sysctl.js';
+import { readSysctl } from '../../host/network/sysctl.js';
 import { parseCidr, type IpInterface } from './ip-address.js';
 import { pickSubnet, usedSubnets } from './subnet-picker.js';
 

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { Fault } from '@incus/base/fault.js';
-import { ipShow } from '../../host/ip.js';
+import { ipShow } from '../../host/network/ip.js';
 import type { IpLink } from '../links/interface-state.js';
 import { formatCidr, networkOf, overlaps, parseCidr, parseIp, type IpFamily, type IpInterface } from './ip-address.js';
 

@@ -1,5 +1,5 @@
-import { uplinkOf } from '../../host/ip.js';
-import { listNft } from '../../host/nft.js';
+import { uplinkOf } from '../../host/network/ip.js';
+import { listNft } from '../../host/network/nft.js';
 import { bridgeSettings } from '../config/bridge-settings.js';
 import type { NetworkSpec } from '../driver.js';
 import { type FirewallChain, type FirewallRule, type ForwardedPacket, remedyFor, verdictOf } from '../firewall/foreign-firewall.js';

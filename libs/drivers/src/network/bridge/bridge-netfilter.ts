@@ -1,4 +1,4 @@
-import { readSysctl } from '../../host/sysctl.js';
+import { readSysctl } from '../../host/network/sysctl.js';
 import type { IpFamily } from '../addresses/ip-address.js';
 
 /** Whether bridged packets pass the host's firewall (br_netfilter), so that forwards apply to them too. */

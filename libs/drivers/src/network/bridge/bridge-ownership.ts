@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
-import { ipBatch } from '../../host/ip.js';
-import { readNote, writeNote } from '../../host/note-file.js';
+import { ipBatch } from '../../host/network/ip.js';
+import { readNote, writeNote } from '../../host/files/note-file.js';
 import type { BridgeParts, ObservedBridge, ObservedPort } from './bridge-links.js';
 import { exists, linkAttribute } from '../links/link-files.js';
 

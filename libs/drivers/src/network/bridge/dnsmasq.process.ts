@@ -1,8 +1,8 @@
 import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { leaveService } from '../../host/cgroup.js';
-import { inspectProcess, isRunning, signalProcess, startDetached, type ProcessIdentity } from '../../host/detached.js';
+import { leaveService } from '../../host/kernel/cgroup.js';
+import { inspectProcess, isRunning, signalProcess, startDetached, type ProcessIdentity } from '../../host/kernel/detached.js';
 import type { DnsmasqPaths } from './dnsmasq-args.js';
 import { servedNames } from './dnsmasq-hosts.js';
 

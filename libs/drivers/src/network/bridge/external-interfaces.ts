@@ -1,8 +1,8 @@
 import { rm } from 'node:fs/promises';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ipBatch, ipShow } from '../../host/ip.js';
-import { readNote, writeNote } from '../../host/note-file.js';
+import { ipBatch, ipShow } from '../../host/network/ip.js';
+import { readNote, writeNote } from '../../host/files/note-file.js';
 import { hostInterfaceType } from '../links/host-interfaces.js';
 import type { ExternalInterface } from '../config/bridge-settings.js';
 import type { HostBridge } from './host-bridge.js';

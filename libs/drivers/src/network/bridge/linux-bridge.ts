@@ -1,5 +1,5 @@
 import { readdir } from 'node:fs/promises';
-import { ipBatch, ipShow } from '../../host/ip.js';
+import { ipBatch, ipShow } from '../../host/network/ip.js';
 import type { IpLink } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
 import { createLine, observeLines, parseObserved, tunnelRemoval } from './bridge-links.js';

@@ -1,7 +1,7 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
-import { ipBatch, ipShow } from '../../host/ip.js';
+import { ipBatch, ipShow } from '../../host/network/ip.js';
 import type { OvsdbRemote } from '../../ovsdb/ovsdb-connection.js';
 import { SwitchBridge } from '../../ovsdb/switch-bridge.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';

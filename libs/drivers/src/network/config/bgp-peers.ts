@@ -3,7 +3,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import * as is from '@incus/api/values/value-checks.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import type { Check } from '@incus/api/values/value-checks.js';
-import { PASSWORD_BYTES_MAX } from '../../host/signed-connection.js';
+import { PASSWORD_BYTES_MAX } from '../../host/sockets/signed-connection.js';
 
 /** `bgp.peers.NAME.<key>`, of bridges and physical networks. */
 export const BGP_PEER_RULES: Readonly<Record<string, Check>> = {

@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { ipShow } from '../../host/ip.js';
+import { ipShow } from '../../host/network/ip.js';
 
 /** One end of `tunnel.NAME.*`, complete enough to be created. */
 export interface Tunnel {

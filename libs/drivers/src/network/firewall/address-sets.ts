@@ -1,5 +1,5 @@
-import { applyNft } from '../../host/nft.js';
-import { run } from '../../host/process.js';
+import { applyNft } from '../../host/network/nft.js';
+import { run } from '../../host/programs/process.js';
 import { addressSetName } from './address-set-names.js';
 import { NFT_TABLE } from './nft-network.js';
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
-import { applyNft } from '../../host/nft.js';
+import { applyNft } from '../../host/network/nft.js';
 import { type AclDirection, aclLines, type AclPolicy, type AclRule } from './acl-rules.js';
 import { formatCidr, formatIp, MAC, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
 import { chain, dropChains, NFT_TABLE } from './nft-network.js';

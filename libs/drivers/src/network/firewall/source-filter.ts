@@ -1,4 +1,4 @@
-import { applyNft } from '../../host/nft.js';
+import { applyNft } from '../../host/network/nft.js';
 import { filterLabel, type NicFilter } from './nic-filter.js';
 import { chain, dropChains, NFT_TABLE } from './nft-network.js';
 

@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { notFound } from '@incus/base/fault.js';
 import type { NetworkState, NetworkStateAddress } from '@incus/api/networks/network.js';
-import { ipShow } from '../../host/ip.js';
+import { ipShow } from '../../host/network/ip.js';
 import { isInterfaceName } from '@incus/api/values/value-checks.js';
 import { unlessMissing } from './link-files.js';
 

@@ -1,8 +1,8 @@
 import { conflict } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { addLinks } from '../../host/added-links.js';
-import { ignoreRouters } from '../../host/forwarding.js';
-import { ipShow } from '../../host/ip.js';
+import { addLinks } from '../../host/network/added-links.js';
+import { ignoreRouters } from '../../host/network/forwarding.js';
+import { ipShow } from '../../host/network/ip.js';
 import type { IpLink } from './interface-state.js';
 import { linkAttribute } from './link-files.js';
 

@@ -1,6 +1,6 @@
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ipBatch } from '../../host/ip.js';
+import { ipBatch } from '../../host/network/ip.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import type { ExternalInterface } from '../config/bridge-settings.js';
 import { assertUsable, inspect } from '../bridge/external-interfaces.js';

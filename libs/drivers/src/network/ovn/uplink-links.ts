@@ -1,7 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
-import { isPresent } from '../../host/if-present.js';
-import { ipBatch } from '../../host/ip.js';
-import { readSysctl, setSysctl } from '../../host/sysctl.js';
+import { isPresent } from '../../host/files/if-present.js';
+import { ipBatch } from '../../host/network/ip.js';
+import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import type { BridgeOwner } from '../../ovsdb/bridge-owners.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { interfaceState } from '../links/interface-state.js';

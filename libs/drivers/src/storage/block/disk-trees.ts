@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
 import { invalid } from '@incus/base/fault.js';
-import { bytesOf } from '../../host/block-device.js';
+import { bytesOf } from '../../host/disks/block-device.js';
 import { DamagedTrees } from './damaged-trees.js';
 import { copyDisk } from '../../disk/disk-content.js';
 import { DEVICE_LINK, DISK_FILE, diskIn, fileDisk, ROUNDING_BYTES, type VolumeDisk } from '../../disk/disk-file.js';

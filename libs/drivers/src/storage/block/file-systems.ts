@@ -5,7 +5,7 @@ import type { KeyTexts } from '@incus/api/values/key-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { anything, oneLine, oneOf, optional } from '@incus/api/values/value-checks.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { bytesOf } from '../../host/block-device.js';
+import { bytesOf } from '../../host/disks/block-device.js';
 import { STAGING } from '../layout/volume-layout.js';
 import { run, runOk } from '../programs/programs.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';

@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifPresent } from '../../host/if-present.js';
-import { type MountEntry, mountPointsBelow, readMounts, unmountFileSystem } from '../../host/mount.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { type MountEntry, mountPointsBelow, readMounts, unmountFileSystem } from '../../host/disks/mount.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';

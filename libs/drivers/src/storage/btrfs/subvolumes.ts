@@ -3,7 +3,7 @@ import { lstatSync } from 'node:fs';
 import { lstat, readdir, rename, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { requireNoMounts } from '../trees/foreign-objects.js';
 import { run, runOk } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';

@@ -1,7 +1,7 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { pipeStream } from '../transport/stream-programs.js';
 import { clearPlace, copySubvolume, isReadOnly, nestedSubvolumes, removeSubvolume, setReadOnly, snapshotSubvolume } from './subvolumes.js';
 

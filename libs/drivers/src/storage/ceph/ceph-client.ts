@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import type { ProcessResult } from '../../host/process.js';
+import type { ProcessResult } from '../../host/programs/process.js';
 import { runWithin } from '../programs/programs.js';
 
 export type CephProgram = 'ceph' | 'rados' | 'radosgw-admin' | 'rbd';

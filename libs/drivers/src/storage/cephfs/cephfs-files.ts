@@ -1,5 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
-import type { ProcessResult } from '../../host/process.js';
+import type { ProcessResult } from '../../host/programs/process.js';
 import { type Argv, isMissing, outputOf, runBounded } from './bounded-programs.js';
 import { type Guard, REFUSED } from './change-guard.js';
 import type { Liveness } from './liveness.js';

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import type { Clock } from '@incus/base/clock.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { validatePoolConfig } from '../config/volume-config.js';
 import type { PoolResources, Pools } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';

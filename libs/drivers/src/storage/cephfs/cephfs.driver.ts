@@ -1,5 +1,5 @@
-import type { Probes } from '../../host/host-check.js';
-import { hasModule } from '../../host/module-check.js';
+import type { Probes } from '../../host/checks/host-check.js';
+import { hasModule } from '../../host/checks/module-check.js';
 import { cephVersion } from '../ceph/ceph-version.js';
 import type { Images } from '../contract/images.js';
 import type { Pools } from '../contract/pools.js';

@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { mountPointsBelow } from '../../host/mount.js';
+import { mountPointsBelow } from '../../host/disks/mount.js';
 import { type Argv, outputOf, runBounded } from './bounded-programs.js';
 import type { CephfsPlace } from './cephfs-keys.js';
 

@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { failure, probePrograms, warning } from '../../host/host-check.js';
+import { failure, probePrograms, warning } from '../../host/checks/host-check.js';
 import type { DriverOptions, StorageDriver, StorageDriverDefinition } from '../driver.js';
 import { runIfInstalled } from '../programs/programs.js';
 import { bucketUrl, CLUSTER, POOL_KEYS, PREFIX } from './cephobject-keys.js';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import type { ProcessResult } from '../../host/process.js';
+import type { ProcessResult } from '../../host/programs/process.js';
 import { CephClient, LONG_MS, succeeded } from '../ceph/ceph-client.js';
 import type { GatewayKey } from '../contract/buckets.js';
 import type { Config } from '../contract/specs.js';

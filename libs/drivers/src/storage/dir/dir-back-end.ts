@@ -1,7 +1,7 @@
 import { readdir, rmdir, stat, statfs } from 'node:fs/promises';
 import { dirname, join, normalize } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { bindMount, mountPointsBelow, unmountBelow } from '../../host/mount.js';
+import { bindMount, mountPointsBelow, unmountBelow } from '../../host/disks/mount.js';
 import type { PoolResources } from '../contract/pools.js';
 import type { Config, PoolSpec } from '../contract/specs.js';
 import type { DriverOptions } from '../driver.js';

@@ -1,7 +1,7 @@
 import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { conflict } from '@incus/base/fault.js';
 import { fileDisk } from '../../disk/disk-file.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import type { Fill, PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { makeEmptyContent } from '../layout/volume-content.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { run } from '../../host/process.js';
+import { run } from '../../host/programs/process.js';
 import type { VolumeDisk } from '../../disk/disk-file.js';
 import type { Fill, PoolSpec, RemovedNodes, VolumeRef } from '../contract/specs.js';
 import { checkLayout } from './layout-check.js';

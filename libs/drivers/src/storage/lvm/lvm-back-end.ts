@@ -5,7 +5,7 @@ import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { numberOf } from '../../host/block-device.js';
+import { numberOf } from '../../host/disks/block-device.js';
 import { refuseForeign } from '../trees/foreign-objects.js';
 import { type OnProblem, reporting, runOk } from '../programs/programs.js';
 import type { PoolResources } from '../contract/pools.js';

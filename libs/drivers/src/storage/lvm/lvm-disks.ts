@@ -1,5 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs';
-import { allocationBytesOf, bytesOf, THIN_CHUNK_BYTES_MIN } from '../../host/block-device.js';
+import { allocationBytesOf, bytesOf, THIN_CHUNK_BYTES_MIN } from '../../host/disks/block-device.js';
 import { runOk } from '../programs/programs.js';
 import { isLinked, linkDevice, unlinkDevices } from '../block/device-links.js';
 import { copyDisk, fullPieces } from '../../disk/disk-content.js';

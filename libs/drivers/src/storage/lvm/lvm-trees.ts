@@ -2,7 +2,7 @@ import { existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { bytesOf } from '../../host/block-device.js';
+import { bytesOf } from '../../host/disks/block-device.js';
 import { runOk } from '../programs/programs.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import {

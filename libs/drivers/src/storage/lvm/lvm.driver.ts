@@ -1,5 +1,5 @@
-import { probePrograms } from '../../host/host-check.js';
-import { probeModules } from '../../host/module-check.js';
+import { probePrograms } from '../../host/checks/host-check.js';
+import { probeModules } from '../../host/checks/module-check.js';
 import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { probeDriver } from '../programs/driver-probe.js';
 import { type OnProblem, runIfInstalled } from '../programs/programs.js';

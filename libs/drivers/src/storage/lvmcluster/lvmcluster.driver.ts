@@ -1,5 +1,5 @@
-import { type Outcome, probePrograms, type Probes, failure, ok, warning } from '../../host/host-check.js';
-import { run } from '../../host/process.js';
+import { type Outcome, probePrograms, type Probes, failure, ok, warning } from '../../host/checks/host-check.js';
+import { run } from '../../host/programs/process.js';
 import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { lvmVersion } from '../lvm/lvm.driver.js';
 import { probeDriver } from '../programs/driver-probe.js';

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { mountPointsBelow } from '../../host/mount.js';
+import { mountPointsBelow } from '../../host/disks/mount.js';
 import { makePlace } from '../block/mounted-places.js';
 import { STAGING } from '../layout/volume-layout.js';
 import { deviceOf, groupOf, lvm, ownerOf, volumeNameOf } from '../lvm/logical-volumes.js';

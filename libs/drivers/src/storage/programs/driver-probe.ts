@@ -1,5 +1,5 @@
-import { failure, type Outcome, probePrograms, warning } from '../../host/host-check.js';
-import { hasModule, type KernelModule, probeModules } from '../../host/module-check.js';
+import { failure, type Outcome, probePrograms, warning } from '../../host/checks/host-check.js';
+import { hasModule, type KernelModule, probeModules } from '../../host/checks/module-check.js';
 
 /** What the daemon knows about one storage driver. */
 export interface DriverUse {

@@ -1,5 +1,5 @@
-import { ifInstalled } from '../../host/if-present.js';
-import { type ProcessOptions, type ProcessResult, run as runProgram, runOk as runProgramOk } from '../../host/process.js';
+import { ifInstalled } from '../../host/files/if-present.js';
+import { type ProcessOptions, type ProcessResult, run as runProgram, runOk as runProgramOk } from '../../host/programs/process.js';
 
 /**
  * Runs the tools of storage back ends. An import, a listing or a check of some terabytes takes hours, and a tool that is killed half way

@@ -2,7 +2,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { KeyedTurns } from '@incus/base/keyed-turns.js';
-import { readNote, writeNote } from '../../host/note-file.js';
+import { readNote, writeNote } from '../../host/files/note-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { HOLDS } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import type { ProcessResult } from '../../host/process.js';
+import type { ProcessResult } from '../../host/programs/process.js';
 import { CephClient } from '../ceph/ceph-client.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { type Claim, HeldImages } from './held-images.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { atOnce } from '@incus/base/at-once.js';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { readNote, writeNote } from '../../host/note-file.js';
+import { readNote, writeNote } from '../../host/files/note-file.js';
 import type { FormerHolder, PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';

@@ -2,8 +2,8 @@ import { chmod, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { bytesOf, numberOf } from '../../host/block-device.js';
-import type { MountEntry } from '../../host/mount.js';
+import { bytesOf, numberOf } from '../../host/disks/block-device.js';
+import type { MountEntry } from '../../host/disks/mount.js';
 import { SharedLock } from '../../host/shared-lock.js';
 import {
   copyImage,

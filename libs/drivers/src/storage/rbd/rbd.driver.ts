@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
-import type { Probes } from '../../host/host-check.js';
-import { hasModule } from '../../host/module-check.js';
+import type { Probes } from '../../host/checks/host-check.js';
+import { hasModule } from '../../host/checks/module-check.js';
 import { cephVersion } from '../ceph/ceph-version.js';
 import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { probeDriver } from '../programs/driver-probe.js';

@@ -1,5 +1,5 @@
 import type { Readable, Writable } from 'node:stream';
-import type { RunningProcess } from '../../host/process.js';
+import type { RunningProcess } from '../../host/programs/process.js';
 
 const SAID_BYTES_MAX = 2000;
 

@@ -1,6 +1,6 @@
 import type { Readable, Writable } from 'node:stream';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { type RunningProcess, start, startControlled } from '../../host/process.js';
+import { type RunningProcess, start, startControlled } from '../../host/programs/process.js';
 import type { Channel } from './channel.js';
 import { readingOnly, writingOnlyIn } from './enclosure.js';
 import { lastWords, pump } from './pump.js';

@@ -1,7 +1,7 @@
 import { PassThrough, type Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { start } from '../../host/process.js';
+import { start } from '../../host/programs/process.js';
 import { lastWords, pump } from './pump.js';
 
 /** Runs the `send` and `receive` commands of btrfs and ZFS. */

@@ -1,5 +1,5 @@
 import { lstat, rmdir } from 'node:fs/promises';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import type { Trees } from '../trees/trees.js';
 
 export const exists = (path: string): Promise<boolean> => ifPresent(lstat(path)).then((found) => found !== undefined);

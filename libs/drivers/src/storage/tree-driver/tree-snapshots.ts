@@ -1,6 +1,6 @@
 import { chmod, mkdir, readdir } from 'node:fs/promises';
 import { invariant } from '@incus/base/invariant.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { diskIn } from '../../disk/disk-file.js';
 import type { Capture, DiskMark, MarkedDisk, Snapshots } from '../contract/snapshots.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';

@@ -5,7 +5,7 @@ import { conflict } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { Undo } from '@incus/base/undo.js';
 import { diskBytesIn } from '../../disk/disk-file.js';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { validateVolumeConfig } from '../config/volume-config.js';
 import type {
   Config,

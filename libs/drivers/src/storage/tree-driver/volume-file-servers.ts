@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { type FileServer, startFileServer } from '../../host/file-server.js';
+import { type FileServer, startFileServer } from '../../host/programs/file-server.js';
 import type { PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import { sourcePath } from '../layout/volume-layout.js';
 

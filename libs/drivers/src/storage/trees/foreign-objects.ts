@@ -1,8 +1,8 @@
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
-import { readMounts } from '../../host/mount.js';
-import { ifPresent } from '../../host/if-present.js';
+import { readMounts } from '../../host/disks/mount.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { DEVICES } from '../../disk/disk-file.js';
 import type { PlannedChange } from '../contract/volumes.js';
 import type { PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';

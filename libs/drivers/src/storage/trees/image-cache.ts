@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { chmod, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
-import { run } from '../../host/process.js';
+import { run } from '../../host/programs/process.js';
 import { unpackImage } from '../../image/packing/image-unpack.js';
 import { corruptionOf } from '../../image/archive/corrupt-archive.js';
 import type { VolumeDisk } from '../../disk/disk-file.js';

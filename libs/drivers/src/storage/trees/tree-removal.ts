@@ -3,8 +3,8 @@ import { lstatSync, renameSync } from 'node:fs';
 import { lstat, mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { run } from '../../host/process.js';
-import { removeSmallFolder } from '../../host/small-folder.js';
+import { run } from '../../host/programs/process.js';
+import { removeSmallFolder } from '../../host/files/small-folder.js';
 import { requireNoMounts } from './foreign-objects.js';
 
 const REMOVE_TIME_MS_MAX = 6 * 3600 * 1000;

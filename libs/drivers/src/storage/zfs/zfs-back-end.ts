@@ -6,7 +6,7 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { Undo } from '@incus/base/undo.js';
-import { numberOf } from '../../host/block-device.js';
+import { numberOf } from '../../host/disks/block-device.js';
 import { refuseForeign } from '../trees/foreign-objects.js';
 import { type OnProblem, reporting, run, runOk } from '../programs/programs.js';
 import type { ForeignObject } from '../trees/trees.js';

@@ -1,5 +1,5 @@
 import { isTrue } from '@incus/api/values/go-text.js';
-import { bytesOf } from '../../host/block-device.js';
+import { bytesOf } from '../../host/disks/block-device.js';
 import { runOk } from '../programs/programs.js';
 import type { VolumeSpec } from '../contract/specs.js';
 import {

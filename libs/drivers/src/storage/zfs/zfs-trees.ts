@@ -5,7 +5,7 @@ import { isFalse } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { mountFileSystem } from '../../host/mount.js';
+import { mountFileSystem } from '../../host/disks/mount.js';
 import { commandLine, namesOf } from '../trees/foreign-objects.js';
 import { type OnProblem, run } from '../programs/programs.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';

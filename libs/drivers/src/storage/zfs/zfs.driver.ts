@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { ifPresent } from '../../host/if-present.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { probeDriver } from '../programs/driver-probe.js';
 import { runIfInstalled } from '../programs/programs.js';

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { Fault, invalid, notImplemented } from '@incus/base/fault.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
-import type { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import type { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { rootDisk } from '../../core/device-selectors.js';
 import { rootVolumeOf } from '../../core/root-volume.js';
 import { statSource } from '../host/stat-source.js';

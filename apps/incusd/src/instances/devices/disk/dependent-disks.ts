@@ -3,15 +3,15 @@ import { dependentDisks, isDependentDisk } from '@incus/api/devices/devices.js';
 import { isSame } from '@incus/api/devices/option-checks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
-import { dependentsOf } from '@incus/db/repositories/dependent-volumes.js';
-import { listInstanceSnapshots } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
-import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage-volumes.repository.js';
+import { dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { listInstanceSnapshots } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../../access/caller.js';
-import { requireFitToDepend } from '../../../storage/dependent-rules.js';
+import { requireFitToDepend } from '../../../storage/core/dependent-rules.js';
 import type { AdmissionRequest, DeviceOwner, MemberServices } from '../device-type.js';
 
 /**

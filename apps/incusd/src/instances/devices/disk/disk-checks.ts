@@ -5,8 +5,8 @@ import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
 import { exclusiveVolumesOf, holdersOf } from '@incus/db/repositories/admission/volume-claims.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { getProject } from '@incus/db/repositories/projects.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { refuseWrappedFile } from '@incus/drivers/instance/qemu/devices/wrapped-disks.js';
 import { devicesOfType } from '../../core/device-selectors.js';

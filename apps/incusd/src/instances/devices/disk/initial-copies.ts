@@ -2,10 +2,10 @@ import { faultFrom } from '@incus/base/fault.js';
 import { isSame } from '@incus/api/devices/option-checks.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { copyInitialFiles } from '@incus/drivers/instance/lxc/initial-copy.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import type { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { attachedDisks } from './disk-selectors.js';
 import { chosenOwnership, rootOwnership } from './initial-ownership.js';
 

@@ -13,8 +13,8 @@ import { parseRawIdmap } from '@incus/api/values/raw-idmap.js';
 import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
 import type { ShareSpec } from '@incus/drivers/instance/spec/mount.js';
 import { diskIn } from '@incus/drivers/disk/disk-file.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { mergeRawIdmap } from '../../id-maps/id-map-merge.js';
 import { isCephfsDisk } from '@incus/api/devices/devices.js';
 

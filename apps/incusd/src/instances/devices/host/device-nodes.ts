@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { deviceNumber } from '@incus/drivers/host/device-number.js';
 import { infinibandFiles } from '@incus/drivers/host/devices/infiniband-files.js';
 import { UDEV_DATA } from '@incus/drivers/host/devices/udev-files.js';

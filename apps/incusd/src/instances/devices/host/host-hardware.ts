@@ -7,7 +7,7 @@ import { findUsbDevices } from '@incus/drivers/host/devices/usb-devices.js';
 import type { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { PciSpec, UsbSpec } from '@incus/drivers/instance/spec/host-device.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 

@@ -1,5 +1,5 @@
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { reservationOf } from '../../../networks/core/network-nics.js';
 import type { NicAttachments } from '../../../networks/nics/nic-attachments.service.js';
 import { devicesOfType } from '../../core/device-selectors.js';

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { requireExternalOfNic } from '../../../networks/ovn/external-addresses.js';
 import { requireKnownPeers } from '../../../networks/rules/peer-subjects.js';

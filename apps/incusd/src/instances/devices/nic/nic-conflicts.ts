@@ -1,9 +1,9 @@
 import { conflict, faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { instancesWithAddresses } from '@incus/db/repositories/nic-addresses.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findNetwork, type NetworkRecord } from '@incus/db/repositories/networks.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects.repository.js';
+import { instancesWithAddresses } from '@incus/db/repositories/networks/nic-addresses.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { DEFAULT_PROJECT } from '../../../access/caller.js';

@@ -3,9 +3,9 @@ import { selectsCard } from '@incus/api/devices/card-selectors.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isFalse } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { nicAddressesKey } from '@incus/db/repositories/nic-addresses.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server-config.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { nicAddressesKey } from '@incus/db/repositories/networks/nic-addresses.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { allNics, attachedNics, isNic, nicNames } from './nic-selectors.js';
 

@@ -3,7 +3,7 @@ import { parseIp } from '@incus/api/values/address.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { parseProxyAddress, type ProxyAddress } from '@incus/api/devices/proxy-device.js';
 import type { NatProxy, ProxySpec } from '@incus/drivers/instance/spec/proxy.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 import { withoutPrefix } from '@incus/api/devices/nic-checks.js';
 

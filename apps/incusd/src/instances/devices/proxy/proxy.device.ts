@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { forwardInTheWay } from '../../../networks/forwards/taken-addresses.js';
 import { devicesOfType } from '../../core/device-selectors.js';

@@ -1,4 +1,4 @@
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { devicesOfType } from '../../core/device-selectors.js';
 import type { DeviceType } from '../device-type.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { InstanceVolumes } from '../../../storage/instance-volumes.port.js';
+import { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { InstanceDevices } from '../../devices/instance-devices.js';
 import { DiskSizes } from '../../guest/disk-sizes.js';
 import { InstanceTemplates } from '../../guest/instance-templates.js';

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { replicasOf } from '@incus/db/repositories/replicas.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { replicasOf } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { LocalStoreOf, StoreOf } from '../../../store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { keysOfType } from '@incus/api/instances/instance-config.js';
-import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/db/repositories/instances.repository.js';
-import { socketIdsOf } from '@incus/db/repositories/socket-ids.repository.js';
+import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { socketIdsOf } from '@incus/db/repositories/instances/socket-ids.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import { demandInstanceRefresh } from '../../../access/referenced-objects.js';
@@ -16,7 +16,7 @@ import { InstanceRefresh } from '../refresh/instance-refresh.service.js';
 import { copiesSnapshots, type CopySource, findSource, sourceNameOf } from './copy-source.js';
 import { VolumeCopier } from './volume-copier.js';
 import { resourcesOf } from '../../core/instance-resources.js';
-import { refuseDependentDisks } from '../../../storage/dependent-rules.js';
+import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 
 /** `incus copy --refresh` within this member: an existing instance gets the source's current files and snapshots. */
 @Injectable()

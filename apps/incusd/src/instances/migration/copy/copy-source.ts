@@ -1,8 +1,8 @@
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { getInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { getInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import { APPLICATION_KEY, IMAGE_CONFIG_KEY } from '@incus/api/instances/oci-config.js';

@@ -4,10 +4,10 @@ import {
   findInstanceSnapshot,
   type InstanceSnapshotRecord,
   listInstanceSnapshots,
-} from '@incus/db/repositories/instance-snapshots.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { listVolumeSnapshots } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import {
@@ -15,17 +15,17 @@ import {
   type CopyOptions,
   type CopyResult,
   InstanceVolumeSnapshots,
-} from '../../../storage/instance-volume-snapshots.port.js';
-import type { InstanceVolume } from '../../../storage/instance-volumes.port.js';
+} from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
+import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../../store.port.js';
-import type { DescribedVolume } from '../../../volumes/migration/migration-index.js';
+import type { DescribedVolume } from '../../../storage/migration/migration-index.js';
 import { IdMaps } from '../../id-maps/id-maps.js';
 import { RunningCopies } from '../../snapshots/running-copies.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import type { CopySource } from './copy-source.js';
 import type { Arrivals } from '../../../storage/dependents/dependent-arrivals.js';
 import { DependentCopies, planDependentCopies } from '../../../storage/dependents/dependent-copies.js';
-import type { DependentOwner } from '@incus/db/repositories/dependent-volumes.js';
+import type { DependentOwner } from '@incus/db/repositories/storage/dependent-volumes.js';
 
 /** What is copied from a source, read inside the source's turn. */
 export interface VolumeCopy {

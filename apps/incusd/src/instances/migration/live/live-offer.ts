@@ -2,9 +2,9 @@ import { z } from 'zod';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { CRIU_VM, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import type { MigrationLink } from '../../../volumes/migration/migration-link.js';
+import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { rootDisk } from '../../core/device-selectors.js';
 

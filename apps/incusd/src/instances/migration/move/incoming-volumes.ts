@@ -1,19 +1,19 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import { findReplica } from '@incus/db/repositories/replicas.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { IdMaps } from '../../id-maps/id-maps.js';
 import { instanceKey } from '../../../access/qualified-names.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
-import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
-import type { InstanceVolume } from '../../../storage/instance-volumes.port.js';
+import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
+import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../../store.port.js';
 import { agreeOn, type Offer } from './move-protocol.js';
 import { MoveSettlement } from '../../intents/move-settlement.js';
-import type { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 
 export interface ArrivalPlan {

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../../access/caller.js';
 import { LocalMove } from './local-move.js';
 import { MoveCleanup } from './move-cleanup.js';
@@ -9,7 +9,7 @@ import { MoveDeparture } from './move-departure.js';
 import { type MoveOptions, MovePlanner } from './move-planner.js';
 import { MoveRecords } from './move-records.js';
 import type { Store } from '@incus/db/store/store.js';
-import { refuseDependentDisks } from '../../../storage/dependent-rules.js';
+import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 import { demandDependentMoves } from '../../../storage/dependents/dependent-moves.js';
 import { StoreOf } from '../../../store.port.js';
 

@@ -2,8 +2,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Caller } from '../../../access/caller.js';
-import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
-import { BackupFiles, instancePlace } from '../../../volumes/backups/backup-files.js';
+import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
+import { instancePlace } from '../../../storage/core/export-place.js';
+import { ExportFiles } from '../../../storage/exports/export-files.js';
 import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
 import { VolumeCopier } from '../copy/volume-copier.js';
 import { LiveMoves } from '../live/live-moves.service.js';
@@ -18,7 +19,7 @@ export class LocalMove {
     @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
     @Inject(VolumeCopier) private readonly copier: VolumeCopier,
     @Inject(LiveMoves) private readonly live: LiveMoves,
-    @Inject(BackupFiles) private readonly backups: BackupFiles,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
   ) {}
 

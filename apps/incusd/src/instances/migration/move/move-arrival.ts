@@ -8,7 +8,7 @@ import { LiveMoves } from '../live/live-moves.service.js';
 import { Log } from '../../../log.js';
 import type { Offer } from './move-protocol.js';
 import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
-import type { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import { type ArrivalPlan, IncomingVolumes } from './incoming-volumes.js';
 
 /** The connections to the source member. */

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { Log } from '../../../log.js';

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import type { InstanceMove } from '@incus/db/repositories/instance-moves.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { InstanceMove } from '@incus/db/repositories/instances/instance-moves.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import { StoreOf } from '../../../store.port.js';

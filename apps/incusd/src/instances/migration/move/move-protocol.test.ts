@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { WebSocket, WebSocketServer } from 'ws';
 import { refusalAfterFailure } from './move-protocol.js';
-import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 
 let server: WebSocketServer;
 let source: WebSocketChannel;

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { WebSocket } from 'ws';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
-import { findNodeById } from '@incus/db/repositories/nodes.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { LiveConnections } from '../live/live-connections.js';
@@ -10,7 +10,7 @@ import { Log } from '../../../log.js';
 import { StoreOf } from '../../../store.port.js';
 import { OfferSchema, refusalOf } from './move-protocol.js';
 import { watchPeer } from './peer-watch.js';
-import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import { IncomingVolumes } from './incoming-volumes.js';
 import { MoveArrival } from './move-arrival.js';
 

@@ -1,13 +1,17 @@
 import { Injectable } from '@nestjs/common';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { instanceBackups } from '@incus/db/repositories/backups.repository.js';
-import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instance-moves.repository.js';
-import { deleteInstanceSnapshot, listInstanceSnapshots, setSnapshotDevices } from '@incus/db/repositories/instance-snapshots.repository.js';
-import { updateInstance } from '@incus/db/repositories/instances.repository.js';
+import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
+import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instances/instance-moves.repository.js';
+import {
+  deleteInstanceSnapshot,
+  listInstanceSnapshots,
+  setSnapshotDevices,
+} from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { withConfig } from '../../core/with-config.js';
 import type { Caller } from '../../../access/caller.js';
-import { InstanceVolumeSnapshots } from '../../../storage/instance-volume-snapshots.port.js';
+import { InstanceVolumeSnapshots } from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../../store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { requireMovePlacement } from '../../core/placement-rules.js';

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
-import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { demandInProject } from '../../../access/authorizer.js';
 import type { Caller } from '../../../access/caller.js';
@@ -14,7 +14,7 @@ import { StoreOf } from '../../../store.port.js';
 import { MovePlacement } from '../../placement/move-placement.js';
 import { InstanceMoves } from './instance-moves.service.js';
 import type { Changes } from '../../placement/relocation-plan.js';
-import { progressOn } from '../../../volumes/migration/transfer-progress.js';
+import { progressOn } from '../../../storage/migration/transfer-progress.js';
 import { MoveChecks } from './move-checks.js';
 import { resourcesOf } from '../../core/instance-resources.js';
 

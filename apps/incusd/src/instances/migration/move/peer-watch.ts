@@ -1,7 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
-import type { NodeRecord } from '@incus/db/repositories/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Peers } from '../../../member/peers.js';
-import type { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 
 /** A short outage does not abort a transfer, which would have to start from the beginning. */
 const PATIENCE = { silentMs: 30_000, waitedMs: 30_000 };

@@ -8,18 +8,18 @@ import {
   insertInstanceSnapshot,
   listInstanceSnapshots,
   type NewInstanceSnapshot,
-} from '@incus/db/repositories/instance-snapshots.repository.js';
+} from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import {
   findInstanceById,
   type InstanceRecord,
   patchInstanceConfig,
   setInstanceStateful,
-} from '@incus/db/repositories/instances.repository.js';
-import { insertVolumeSnapshot } from '@incus/db/repositories/storage-volume-snapshots.repository.js';
-import { getStorageVolume } from '@incus/db/repositories/storage-volumes.repository.js';
+} from '@incus/db/repositories/instances/instances.repository.js';
+import { insertVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
-import { InstanceVolumeSnapshots } from '../../../storage/instance-volume-snapshots.port.js';
+import { InstanceVolumeSnapshots } from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { LocalStoreOf, StoreOf } from '../../../store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
@@ -27,14 +27,14 @@ import { adoptedConfig } from '../../core/own-identity.js';
 import { SnapshotRecovery } from '../../intents/snapshot-recovery.js';
 import { snapshotEvent } from '../../listing/snapshot-render.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
-import { isUnsettled } from '../../../volumes/intent-log.js';
-import type { DescribedVolume } from '../../../volumes/migration/migration-index.js';
-import { compareSnapshots } from '../../../volumes/snapshots/compare-snapshots.js';
-import { Snapshots } from '../../../volumes/snapshots/snapshots.js';
+import { isUnsettled } from '../../../storage/core/intent-log.js';
+import type { DescribedVolume } from '../../../storage/migration/migration-index.js';
+import { compareSnapshots } from '../../../storage/snapshots/compare-snapshots.js';
+import { Snapshots } from '../../../storage/snapshots/snapshots.js';
 import { InstanceSnapshotKind } from '../../snapshots/instance-snapshot-kind.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { DiskSizes } from '../../guest/disk-sizes.js';
-import { refuseDependentDisks } from '../../../storage/dependent-rules.js';
+import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 
 /** A snapshot that a refreshed instance gets. */
 export interface ArrivingSnapshot {

@@ -1,14 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
-import { findInstance } from '@incus/db/repositories/instances.repository.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import { demandInstanceRefresh } from '../../../access/referenced-objects.js';
 import type { Operation } from '../../../operations/operation.js';
 import { StoreOf } from '../../../store.port.js';
-import { dialledOperation } from '../../../volumes/migration/migration-link.js';
-import { Migrations } from '../../../volumes/migration/migrations.js';
+import { dialledOperation } from '../../../storage/migration/migration-link.js';
+import { Migrations } from '../../../storage/migration/migrations.js';
 import { ConfigChecks, type Known } from '../../admission/config-checks.js';
 import { PendingNames } from '../../core/pending-names.js';
 import { liveMigration } from '../live/live-migration.js';

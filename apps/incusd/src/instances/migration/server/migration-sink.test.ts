@@ -10,7 +10,7 @@ import {
   type MigrationHeader,
 } from '@incus/drivers/storage/transport/migration-messages.js';
 import { DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
-import { WebSocketChannel } from '../../../volumes/migration/websocket-channel.js';
+import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import { arrivingSnapshots } from './arriving-snapshots.js';
 
 /** The source is not trusted: whatever it sends, the instance is created completely or not at all. */

@@ -1,5 +1,5 @@
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import { refuseDependentDisks } from '../../../storage/dependent-rules.js';
+import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 
 /** A migration carries only the root volume, and a client that moves an instance deletes the source afterwards. @throws Fault `invalid` */
 export const refuseMigratedDependents = (devices: DevicesMap): void =>

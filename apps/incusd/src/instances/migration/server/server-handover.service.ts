@@ -3,16 +3,21 @@ import { Duplex } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { findInstance, getInstance, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances.repository.js';
+import {
+  findInstance,
+  getInstance,
+  type InstanceRecord,
+  patchInstanceConfig,
+} from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { LiveConnect } from '@incus/drivers/instance/capabilities/live-migration.js';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import { MEMORY } from '@incus/drivers/instance/qemu/migration/live-transfer.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Caller } from '../../../access/caller.js';
-import type { InstanceVolume } from '../../../storage/instance-volumes.port.js';
+import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../../store.port.js';
-import type { MigrationLink } from '../../../volumes/migration/migration-link.js';
+import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import { EphemeralRemover } from '../../core/ephemeral-remover.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import type { NewInstancePlan } from '../../create/new-instance-planner.js';

@@ -6,7 +6,7 @@ import type { MigrationHeader } from '@incus/drivers/storage/transport/migration
 import type { Caller } from '../../../access/caller.js';
 import type { Operation } from '../../../operations/operation.js';
 import { StoreOf } from '../../../store.port.js';
-import type { MigrationLink } from '../../../volumes/migration/migration-link.js';
+import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import type { Known } from '../../admission/config-checks.js';
 import { adoptedConfig } from '../../core/own-identity.js';
 import { PendingNames } from '../../core/pending-names.js';

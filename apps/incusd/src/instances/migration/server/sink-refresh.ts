@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import type { Operation } from '../../../operations/operation.js';
-import type { MigrationLink } from '../../../volumes/migration/migration-link.js';
+import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { IdMaps } from '../../id-maps/id-maps.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';

@@ -4,15 +4,15 @@ import {
   findInstanceSnapshot,
   type InstanceSnapshotRecord,
   listInstanceSnapshots,
-} from '@incus/db/repositories/instance-snapshots.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances.repository.js';
+} from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { DISK_SIZE_KEY, type MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
-import { InstanceVolumeTransfers } from '../../../storage/instance-volume-transfers.port.js';
-import type { InstanceVolume } from '../../../storage/instance-volumes.port.js';
+import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
+import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../../store.port.js';
-import type { Offer } from '../../../volumes/migration/negotiation.js';
+import type { Offer } from '../../../storage/migration/negotiation.js';
 import { describeForBackup } from '../../listing/backup-description.js';
 import { InstancesService } from '../../listing/instances.service.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';

@@ -2,10 +2,10 @@ import { createHash } from 'node:crypto';
 import { access, constants, mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../../host/if-present.js';
-import { leaveService } from '../../../host/cgroup.js';
-import { type ProcessIdentity, signalProcess } from '../../../host/detached.js';
-import { run } from '../../../host/process.js';
+import { ifPresent } from '../../../host/files/if-present.js';
+import { leaveService } from '../../../host/kernel/cgroup.js';
+import { type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
+import { run } from '../../../host/programs/process.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { AGENT_DEVICE, type AgentDevices } from '../guest-agents.js';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
-import { closeDescriptor, openDescriptor } from '../../../host/descriptors.js';
+import { closeDescriptor, openDescriptor } from '../../../host/files/descriptors.js';
 import type { DiskSpec } from '../../spec/disk.js';
 import type { LiveOrder, LocalCopyOrder } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -17,7 +17,7 @@ import type { QmpClient } from '../monitor/qmp-client.js';
 import { diskNode } from '../devices/qemu-disks.js';
 import { nodeName, otherNode } from '../options/qemu-names.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
-import { ifPresent } from '../../../host/if-present.js';
+import { ifPresent } from '../../../host/files/if-present.js';
 import { flushFile } from '../../../disk/flush-file.js';
 import { type ReadyDisk, readyDisk } from '../devices/ready-disk.js';
 

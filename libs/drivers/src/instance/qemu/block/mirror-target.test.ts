@@ -4,8 +4,8 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { readExactly } from '../../../host/stream-bytes.js';
-import { socketPair } from '../../../host/unix-connection.js';
+import { readExactly } from '../../../host/files/stream-bytes.js';
+import { socketPair } from '../../../host/sockets/unix-connection.js';
 import { receiveDisks } from '../migration/disk-mirror.js';
 import { MirrorTarget } from './mirror-target.js';
 

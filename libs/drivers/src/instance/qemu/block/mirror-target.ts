@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
-import { readExactly } from '../../../host/stream-bytes.js';
+import { readExactly } from '../../../host/files/stream-bytes.js';
 import { fullPieces } from '../../../disk/disk-content.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
 import { SparseWriter } from '../../../disk/sparse-writer.js';

@@ -1,8 +1,8 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifInstalled } from '../../../host/if-present.js';
-import { run } from '../../../host/process.js';
+import { ifInstalled } from '../../../host/files/if-present.js';
+import { run } from '../../../host/programs/process.js';
 import { isImportedGuest } from '../../../image/foreign/imported-guest.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { isWindows, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { Fault, notImplemented } from '@incus/base/fault.js';
-import { NOBODY } from '../../../host/process.js';
+import { NOBODY } from '../../../host/programs/process.js';
 import type { IdRange } from '../../spec/id-range.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { mountCommand } from '../../../storage/cephfs/kernel-mount.js';

@@ -1,12 +1,12 @@
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
-import { ipBatch } from '../../../host/ip.js';
+import { ipBatch } from '../../../host/network/ip.js';
 import { libc } from '../../../host/libc.js';
-import { run } from '../../../host/process.js';
+import { run } from '../../../host/programs/process.js';
 import type { VmNicSpec } from '../../spec/nic.js';
 import { placingLines, runHostCommands } from '../../nics/host-interface.js';
-import { ignoreRouters } from '../../../host/forwarding.js';
+import { ignoreRouters } from '../../../host/network/forwarding.js';
 
 /** The host sides of a VM's NICs: tap devices, or macvtap devices for `nictype=macvlan`. They outlive QEMU, and are removed by name. */
 export async function makeTap(nic: VmNicSpec, name: string, queues: number): Promise<void> {

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { flushFile } from '../../../disk/flush-file.js';
-import { findProgram } from '../../../host/find-program.js';
-import { run } from '../../../host/process.js';
+import { findProgram } from '../../../host/programs/find-program.js';
+import { run } from '../../../host/programs/process.js';
 import type { TpmAuthority } from '../../spec/instance-spec.js';
 
 const CERTIFICATE = 'instances.tpm.platform_cert';

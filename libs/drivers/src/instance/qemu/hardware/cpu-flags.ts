@@ -1,6 +1,6 @@
 /** Asks QEMU which CPU flags a host offers and a running VM has. All names are QEMU's, which differ from those in /proc/cpuinfo. */
 import { Fault, invalid } from '@incus/base/fault.js';
-import { runOk } from '../../../host/process.js';
+import { runOk } from '../../../host/programs/process.js';
 import { type HostCpu, missingFlags } from '../../capabilities/cpu-features.js';
 import type { QemuHost } from '../host/qemu-host.js';
 import type { QmpClient } from '../monitor/qmp-client.js';

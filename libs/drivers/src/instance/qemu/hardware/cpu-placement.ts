@@ -1,7 +1,7 @@
 /** Where on the host the CPUs and the memory of a VM are: `limits.cpu` with a set of CPUs, and `limits.cpu.nodes`. */
 import { parseCpuLimit, parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { invalid } from '@incus/base/fault.js';
-import { cpusOfNodes } from '../../../host/numa-nodes.js';
+import { cpusOfNodes } from '../../../host/resources/numa-nodes.js';
 import { SysTree } from '../../../host/resources/sys-tree.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import type { QemuHost } from '../host/qemu-host.js';

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { afterEach, expect, test } from '@jest/globals';
 import { testIf } from '../../../../../../test/fixtures/skip.js';
-import { lackOfApparmor, profileText, rawRules, rulesError } from '../../../host/apparmor.js';
-import { runOk } from '../../../host/process.js';
+import { lackOfApparmor, profileText, rawRules, rulesError } from '../../../host/kernel/apparmor.js';
+import { runOk } from '../../../host/programs/process.js';
 import { fileRule, pathsInRawKeys, qemuRules, tpmRules, treeRule } from './apparmor-rules.js';
 
 const PARSER = '/usr/sbin/apparmor_parser';

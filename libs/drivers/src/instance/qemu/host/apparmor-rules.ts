@@ -1,6 +1,6 @@
 /** The AppArmor rules for a VM's QEMU and swtpm. Pure. */
 import { isTrue } from '@incus/api/values/go-text.js';
-import { escapePath } from '../../../host/apparmor.js';
+import { escapePath } from '../../../host/kernel/apparmor.js';
 import { entriesOf, optionsIn } from '../options/option-entries.js';
 import { parseRawConfig } from '../options/raw-config.js';
 import { startsPrograms } from '../options/raw-devices.js';

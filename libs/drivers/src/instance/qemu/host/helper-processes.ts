@@ -4,8 +4,8 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../../host/detached.js';
-import { readNote, writeNote } from '../../../host/note-file.js';
+import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../../host/kernel/detached.js';
+import { readNote, writeNote } from '../../../host/files/note-file.js';
 import { VmConfinement } from './vm-confinement.js';
 
 const READY_WAIT_MS = 10_000;

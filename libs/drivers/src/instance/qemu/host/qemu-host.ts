@@ -4,10 +4,10 @@ import { totalmem, uptime } from 'node:os';
 import { join } from 'node:path';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
-import { ok, type Outcome, warning } from '../../../host/host-check.js';
-import { type NumaNodes, readNumaNodes } from '../../../host/numa-nodes.js';
-import { installAdvice, packageName } from '../../../host/packages.js';
-import { run } from '../../../host/process.js';
+import { ok, type Outcome, warning } from '../../../host/checks/host-check.js';
+import { type NumaNodes, readNumaNodes } from '../../../host/resources/numa-nodes.js';
+import { installAdvice, packageName } from '../../../host/programs/packages.js';
+import { run } from '../../../host/programs/process.js';
 import { firmwareBuilds, firmwarePackage } from '../firmware/firmware-builds.js';
 
 /** What this host offers to VMs. */

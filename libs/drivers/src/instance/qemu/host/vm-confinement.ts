@@ -9,10 +9,10 @@ import {
   rawRules,
   unloadProfile,
   withoutProfile,
-} from '../../../host/apparmor.js';
-import { findProgram } from '../../../host/find-program.js';
-import { ifPresent } from '../../../host/if-present.js';
-import { readNote, writeNote } from '../../../host/note-file.js';
+} from '../../../host/kernel/apparmor.js';
+import { findProgram } from '../../../host/programs/find-program.js';
+import { ifPresent } from '../../../host/files/if-present.js';
+import { readNote, writeNote } from '../../../host/files/note-file.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import type { ShareSpec } from '../../spec/mount.js';
 import { fileRule, pathsInRawKeys, qemuRules, tpmRules, treeRule } from './apparmor-rules.js';

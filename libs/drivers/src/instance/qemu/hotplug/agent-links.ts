@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { connectToSocket } from '../../../host/unix-connection.js';
+import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { agentIsOffline } from '../agent/agent-connections.js';
 import { AGENT_DEVICE, type AgentDevices, type GuestAgents } from '../guest-agents.js';

@@ -1,7 +1,7 @@
 import { cpuCount, parseCpuLimit } from '@incus/api/instances/instance-limits.js';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { runOk } from '../../../host/process.js';
+import { runOk } from '../../../host/programs/process.js';
 import type { DiskSpec } from '../../spec/disk.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { formatCpuset } from '../../lxc/cpu-assignment.js';

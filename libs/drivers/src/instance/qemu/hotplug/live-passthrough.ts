@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { runOk } from '../../../host/process.js';
+import { runOk } from '../../../host/programs/process.js';
 import { replacements } from '../../spec/device-changes.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { pciSpecs, type PciSpec, type UsbSpec } from '../../spec/host-device.js';

@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { connectToSocket } from '../../../host/unix-connection.js';
+import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import type { DeviceChanges } from '../../spec/device-changes.js';
 import type { ShareSpec } from '../../spec/mount.js';
 import type { Hotplug } from './hotplug.js';

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Undo } from '@incus/base/undo.js';
-import { readNote, writeNote } from '../../../host/note-file.js';
+import { readNote, writeNote } from '../../../host/files/note-file.js';
 import { nicChanges } from '../../spec/device-changes.js';
 import type { VmNicSpec } from '../../spec/nic.js';
 import { adjustHostSide } from '../../nics/host-interface.js';

@@ -1,5 +1,5 @@
 import { Undo } from '@incus/base/undo.js';
-import { oomPriorityOf, writeOomScore } from '../../../host/oom-score.js';
+import { oomPriorityOf, writeOomScore } from '../../../host/programs/oom-score.js';
 import { diskChanges, mountChanges } from '../../spec/device-changes.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { changeLimits } from '../hotplug/live-limits.js';

@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
-import { descriptorOf } from '../../../host/peer-credentials.js';
-import { readExactly } from '../../../host/stream-bytes.js';
-import { socketPair } from '../../../host/unix-connection.js';
+import { descriptorOf } from '../../../host/sockets/peer-credentials.js';
+import { readExactly } from '../../../host/files/stream-bytes.js';
+import { socketPair } from '../../../host/sockets/unix-connection.js';
 import type { LiveConnection } from '../../capabilities/live-migration.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { HEADER_BYTES, headerOf, layoutIn, type SavedState, sendMemory } from './saved-state.js';

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { FIRST_VERSION, requireFormat, STORED_FORMATS } from '@incus/base/stored-formats.js';
-import { closeDescriptor, openDescriptor, readDescriptor, writeDescriptor } from '../../../host/descriptors.js';
+import { closeDescriptor, openDescriptor, readDescriptor, writeDescriptor } from '../../../host/files/descriptors.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { layoutOf, LayoutSchema, type VmLayout } from '../hardware/vm-layout.js';
 import type { QmpClient } from '../monitor/qmp-client.js';

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
-import { sendWithDescriptor } from '../../../host/peer-credentials.js';
+import { sendWithDescriptor } from '../../../host/sockets/peer-credentials.js';
 import { withNumericWwn } from './qemu-wwn.js';
 
 /** A QMP event, such as SHUTDOWN or DEVICE_DELETED. */

@@ -4,8 +4,8 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { start } from '../../../host/process.js';
-import { connectToSocket } from '../../../host/unix-connection.js';
+import { start } from '../../../host/programs/process.js';
+import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import type { NbdServer } from '../../capabilities/nbd.js';
 
 const SOCKET = 'socket';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { open, rename, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
-import { descriptorOf } from '../../../host/peer-credentials.js';
+import { descriptorOf } from '../../../host/sockets/peer-credentials.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 
 /** Starts QEMU's one NBD server. QEMU may not create sockets, so it gets one, which has its name only once the server runs. */

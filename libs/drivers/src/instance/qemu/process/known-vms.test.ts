@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { until } from '../../../../../../test/fixtures/until.js';
-import { inspectProcess } from '../../../host/detached.js';
+import { inspectProcess } from '../../../host/kernel/detached.js';
 import { writeRunRecord } from '../../run-record.js';
 import { KnownVms } from './known-vms.js';
 import { SOCKETS } from '../command-line/qemu-config.js';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { isRunning, type ProcessIdentity } from '../../../host/detached.js';
+import { isRunning, type ProcessIdentity } from '../../../host/kernel/detached.js';
 import type { DriverEvents, InstanceRef, StopTarget } from '../../driver.js';
 import { readRunRecord } from '../../run-record.js';
 import { endVm, endProcess, endUnrecorded } from './vm-end.js';

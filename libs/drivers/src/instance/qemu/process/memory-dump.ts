@@ -1,8 +1,8 @@
 import { PassThrough, type Readable } from 'node:stream';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { libc } from '../../../host/libc.js';
-import { descriptorOf } from '../../../host/peer-credentials.js';
-import { socketPair } from '../../../host/unix-connection.js';
+import { descriptorOf } from '../../../host/sockets/peer-credentials.js';
+import { socketPair } from '../../../host/sockets/unix-connection.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 
 const FORMATS: readonly string[] = ['elf', 'kdump-zlib', 'kdump-lzo', 'kdump-snappy'];

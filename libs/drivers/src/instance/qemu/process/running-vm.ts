@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { isRunning, type ProcessIdentity } from '../../../host/detached.js';
-import { connectToSocket } from '../../../host/unix-connection.js';
+import { isRunning, type ProcessIdentity } from '../../../host/kernel/detached.js';
+import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import type { StopTarget } from '../../driver.js';
 import type { DeviceMatch, DiskLoss } from '../../guest-reports.js';
 import { LostDisks } from '../devices/lost-disks.js';

@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import { inspectProcess, isRunning, type ProcessIdentity, signalProcess } from '../../../host/detached.js';
-import { credentialsOfPeer } from '../../../host/peer-credentials.js';
-import { connectToSocket } from '../../../host/unix-connection.js';
+import { inspectProcess, isRunning, type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
+import { credentialsOfPeer } from '../../../host/sockets/peer-credentials.js';
+import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import { SOCKETS } from '../command-line/qemu-config.js';
 import type { RunningVm } from './running-vm.js';
 

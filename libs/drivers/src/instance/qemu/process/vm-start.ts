@@ -1,8 +1,8 @@
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../../host/if-present.js';
-import { inspectProcess, type ProcessIdentity, startDetached } from '../../../host/detached.js';
+import { ifPresent } from '../../../host/files/if-present.js';
+import { inspectProcess, type ProcessIdentity, startDetached } from '../../../host/kernel/detached.js';
 import type { DiskSpec } from '../../spec/disk.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { requireLease } from '../../lease/member-lease.js';

@@ -1,4 +1,4 @@
-import { numberIn, readKernelFile, type UsageReading } from '../../../host/usage-counters.js';
+import { numberIn, readKernelFile, type UsageReading } from '../../../host/usage/usage-counters.js';
 import { hostSideTraffic } from '../../nics/nic-traffic.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { cpuSeconds } from './vm-state.js';

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import { connectToSocket } from '../../../host/unix-connection.js';
+import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { SOCKETS } from '../command-line/qemu-config.js';
 import type { QemuHost } from '../host/qemu-host.js';

@@ -2,7 +2,7 @@ import { lstat, readFile, readlink, rename, rm, writeFile } from 'node:fs/promis
 import { basename, join } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
-import { ifPresent } from '../../../../host/if-present.js';
+import { ifPresent } from '../../../../host/files/if-present.js';
 import type { VmSpec } from '../../../spec/instance-spec.js';
 import type { Nvram } from '../../../capabilities/nvram.js';
 import type { StartingNvram } from '../../../start-stages.js';

@@ -1,0 +1,340 @@
+import { randomBytes } from 'node:crypto';
+import { open, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as yielded } from 'node:timers/promises';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import type { LocalStore } from '@incus/db/local/local-store.js';
+import {
+  instanceOfDevice,
+  instanceOfVolume,
+  instancesOfProfile,
+  instancesOfProfileDevice,
+} from '@incus/db/repositories/instances/instance-descriptions.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Commit, Store, View } from '@incus/db/store/store.js';
+import { isMissing } from '@incus/drivers/host/files/if-present.js';
+import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
+import { within } from '../../deadline.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../log.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
+import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { describeForBackup } from '../listing/backup-description.js';
+
+/** Changes come in bursts, as during a start. They are written together, this long after the last one. */
+const SETTLE_MS = 20;
+/** After a slow write, the delay is this multiple of its duration: each snapshot makes the file of its instance longer. */
+const SETTLE_FACTOR = 10;
+/** The longest delay after the first change. A write costs as much as a small request, and requests have priority. */
+const SETTLE_MS_MAX = 500;
+
+/** How long a stop of the daemon waits for the files that are out of date, in milliseconds. */
+const FLUSH_MS = 3_000;
+
+/** After a write has taken this long, the files in other pools no longer wait for it. */
+const STALLED_MS = 2_000;
+
+export const DESCRIPTION_FILE = 'backup.yaml';
+
+/**
+ * Keeps `backup.yaml` up to date in the volumes of this member's instances, so that `incus admin recover` can rebuild the database
+ * rows from a pool.
+ *
+ * 1. It follows the change feed, so it sees every change, whichever member made it.
+ * 2. It records the revision up to which all files are written. The next daemon resumes from there.
+ * 3. A file that cannot be written, because its pool is unavailable, is retried at the instance's next change or the next daemon start.
+ * 4. A write that hangs, as on a silent Ceph, delays only the files of its own pool.
+ */
+@Injectable()
+export class DescriptionKeeper {
+  /** Instances whose file is out of date, by key. */
+  private readonly stale = new Set<number>();
+  private allStale = false;
+  private working: Promise<void> | undefined;
+  private readonly oneByOne = new KeyedTurns();
+  private isStopping = false;
+  private unwatch: (() => void) | undefined;
+  /** All changes up to this revision have been seen. */
+  private heard = 0;
+  private hasFailed = false;
+  /** Busy instances whose file is written when their current activity ends, by key. */
+  private readonly postponed = new Map<number, Promise<void>>();
+  /** Writes that take too long, by the name of their pool. */
+  private readonly stalled = new Map<string, Promise<unknown>>();
+  /** The duration of the last write. */
+  private lastMs = 0;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(InstancesService) private readonly instances: InstancesService,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    const from = this.local.describedRevision();
+    const onGap = (): void => this.markAll();
+    const watcher = (commit: Commit): void => this.hear(commit);
+    const current = this.store.revision;
+    try {
+      // After a join, the database may have a lower revision than the recorded one.
+      if (from === 0 || from > current) throw new Fault('precondition', 'No usable revision was recorded');
+      this.unwatch = this.store.watch(watcher, { from, onGap });
+    } catch (error) {
+      if (!(error instanceof Fault) || error.kind !== 'precondition') throw error;
+      this.unwatch = this.store.watch(watcher, { onGap });
+      this.markAll();
+    }
+    this.heard = Math.max(this.heard, current);
+    this.work();
+  }
+
+  async stop(): Promise<void> {
+    this.unwatch?.();
+    // The database may be lost before the next start.
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([this.written(), new Promise((resolve) => (timer = setTimeout(resolve, FLUSH_MS)))]);
+    clearTimeout(timer);
+    this.isStopping = true;
+    // Waits only for the current write, not for busy instances: the next daemon resumes from the recorded revision.
+    await this.oneByOne.run('file', () => Promise.resolve());
+    // Otherwise the next start would go through every commit since the last one that concerned an instance.
+    const isDone = this.working === undefined && this.stale.size === 0 && !this.allStale && this.isAllWritten;
+    if (isDone && this.heard > 0) this.note(this.heard);
+  }
+
+  /** Resolves when every file has all changes that were committed before this call. */
+  async settled(): Promise<void> {
+    for (;;) {
+      const next = this.working ?? this.postponed.values().next().value ?? this.stalled.values().next().value;
+      if (next === undefined) return;
+      await next;
+    }
+  }
+
+  private get isAllWritten(): boolean {
+    return !this.hasFailed && this.postponed.size === 0 && this.stalled.size === 0;
+  }
+
+  private async written(): Promise<void> {
+    while (this.working !== undefined) await this.working;
+  }
+
+  private hear(commit: Commit): void {
+    this.heard = commit.revision;
+    for (const { table, before, after } of commit.changes) {
+      const row = after ?? before ?? {};
+      const concerns = OWNERS[table];
+      if (concerns === undefined) continue;
+      if (concerns === 'all') return this.markAll();
+      for (const id of this.store.readNow((view) => concerns(view, row))) this.stale.add(id);
+    }
+    this.work();
+  }
+
+  private markAll(): void {
+    this.allStale = true;
+    this.work();
+  }
+
+  private work(): void {
+    if (this.isStopping || this.working !== undefined || (this.stale.size === 0 && !this.allStale)) return;
+    this.working = this.writeStale().then(
+      () => {
+        this.working = undefined;
+        this.work();
+      },
+      (error: unknown) => {
+        this.working = undefined;
+        this.allStale = true;
+        this.log.error({ err: error }, 'could not look for instances to describe; the next change retries it');
+      },
+    );
+  }
+
+  /** Resolves when the changes pause, or when the longest delay has passed. */
+  private async burst(): Promise<void> {
+    const untilMs = performance.now() + SETTLE_MS_MAX;
+    const settleMs = Math.min(Math.max(SETTLE_MS, this.lastMs * SETTLE_FACTOR), SETTLE_MS_MAX);
+    let before: number;
+    do {
+      before = this.heard;
+      await new Promise((resolve) => setTimeout(resolve, settleMs));
+    } while (this.heard !== before && !this.isStopping && performance.now() < untilMs);
+  }
+
+  private async writeStale(): Promise<void> {
+    await this.burst();
+    // The database may be closed by now. The revision was not recorded, so the next daemon repeats this work.
+    if (this.isStopping) return;
+    const upTo = this.heard;
+    if (this.allStale) {
+      this.allStale = false;
+      for (const { id } of this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id))) this.stale.add(id);
+    }
+    const ids = [...this.stale];
+    this.stale.clear();
+    this.hasFailed = false;
+    const begunMs = performance.now();
+    await Promise.all(ids.map((id) => this.writeInTurn(id)));
+    this.lastMs = performance.now() - begunMs;
+    if (this.isAllWritten) this.note(upTo);
+  }
+
+  /** If the disk is full, the next daemon writes some files again. */
+  private note(revision: number): void {
+    try {
+      this.local.setDescribedRevision(revision);
+    } catch (error) {
+      this.log.warn({ err: error }, 'could not record backup.yaml update');
+    }
+  }
+
+  /**
+   * Writes while no copy or move uses the volume. An instance is locked only while its own file is written.
+   */
+  private async writeInTurn(id: number): Promise<void> {
+    const writeIfFree = async (): Promise<void> => {
+      if (this.isStopping) this.hasFailed = true;
+      else if (this.runtime.isBusy(id)) this.postpone(id, this.runtime.untilFree(id));
+      else await this.writeUnlessStalled(id);
+      // Yield to requests.
+      await yielded();
+    };
+    await this.oneByOne.run('file', writeIfFree).catch((error: unknown) => this.report(id, error));
+  }
+
+  private async writeUnlessStalled(id: number): Promise<void> {
+    this.postponed.delete(id);
+    const earlier = this.stalled.size === 0 ? undefined : this.stalled.get(this.poolOf(id));
+    if (earlier !== undefined) return this.postpone(id, earlier);
+    const writing = this.runtime.exclusive(id, 'describe', () => this.write(id)).then(() => true);
+    if (await within(STALLED_MS, writing)) return;
+    const pool = this.poolOf(id);
+    const ended = writing.catch((error: unknown) => this.report(id, error)).then(() => this.stalled.delete(pool));
+    this.stalled.set(pool, ended);
+  }
+
+  /** Empty for a deleted instance. */
+  private poolOf(id: number): string {
+    const record = this.store.readNow((view) => findInstanceById(view, id));
+    return record === undefined ? '' : this.specs.volumeOf(record).pool;
+  }
+
+  private report(id: number, error: unknown): void {
+    // An instance that has moved is described by its new member.
+    if (error instanceof Fault && error.kind === 'conflict') return;
+    this.hasFailed = true;
+    this.log.error({ err: error, instance: id }, 'could not write backup.yaml');
+  }
+
+  /** Copying or publishing an instance may take hours, so the other files are written first. */
+  private postpone(id: number, until: Promise<unknown>): void {
+    const free = until.then(() => {
+      this.stale.add(id);
+      this.work();
+    });
+    this.postponed.set(id, free);
+  }
+
+  private async write(id: number): Promise<void> {
+    const found = this.store.readNow((view) => {
+      const record = findInstanceById(view, id);
+      if (record === undefined || record.nodeId !== this.thisMember.id) return undefined;
+      return { record, view: this.describe(view, record) };
+    });
+    if (found === undefined) return;
+    try {
+      if (found.view instanceof Error) throw found.view;
+      await replaceFile(join(this.volumes.path(this.specs.volumeOf(found.record)), DESCRIPTION_FILE), found.view);
+    } catch (error) {
+      // The volume is being moved or removed. Its next change triggers another write.
+      if (isMissing(error)) return;
+      this.hasFailed = true;
+      this.log.warn(
+        { err: error, instance: found.record.name, project: found.record.project },
+        'backup.yaml of an instance is out of date',
+      );
+    }
+  }
+
+  /** @returns The error if the instance cannot be described. The writer of the file reports it. */
+  private describe(view: View, record: InstanceRecord): string | Error {
+    try {
+      return backupConfigYaml(
+        describeForBackup(view, {
+          record,
+          rendered: this.instances.render(record),
+          volume: this.specs.volumeOf(record),
+          withSnapshots: true,
+          memberId: this.thisMember.id,
+        }),
+      );
+    } catch (error) {
+      return error instanceof Error ? error : new Error(String(error));
+    }
+  }
+}
+
+type Row = Readonly<Record<string, unknown>>;
+type Concerned = (view: View, row: Row) => readonly number[];
+
+const itself: Concerned = (_view, row) => [Number(row['id'])];
+const ofInstance: Concerned = (_view, row) => [Number(row['instance_id'])];
+const ofDevice: Concerned = (view, row) => present(instanceOfDevice(view, Number(row['instance_device_id'])));
+const ofVolume =
+  (column: string): Concerned =>
+  (view, row) =>
+    present(instanceOfVolume(view, Number(row[column])));
+const ofProfile =
+  (column: string): Concerned =>
+  (view, row) =>
+    instancesOfProfile(view, Number(row[column]));
+const ofProfileDevice: Concerned = (view, row) => instancesOfProfileDevice(view, Number(row['profile_device_id']));
+
+const present = (id: number | undefined): readonly number[] => (id === undefined ? [] : [id]);
+
+/** The instances whose file includes a changed row. Rows of removed devices and volumes change together with their owner's. */
+const OWNERS: Readonly<Record<string, Concerned | 'all' | undefined>> = {
+  instances: itself,
+  instances_config: ofInstance,
+  instances_devices: ofInstance,
+  instances_devices_config: ofDevice,
+  instances_profiles: ofInstance,
+  instances_snapshots: ofInstance,
+  storage_volumes: ofVolume('id'),
+  storage_volumes_config: ofVolume('storage_volume_id'),
+  storage_volumes_snapshots: ofVolume('storage_volume_id'),
+  profiles: ofProfile('id'),
+  profiles_config: ofProfile('profile_id'),
+  profiles_devices: ofProfile('profile_id'),
+  profiles_devices_config: ofProfileDevice,
+  storage_pools: 'all',
+  storage_pools_config: 'all',
+};
+
+/** Replaces the file atomically. */
+async function replaceFile(path: string, text: string): Promise<void> {
+  const aside = `${path}.${randomBytes(6).toString('hex')}`;
+  try {
+    const handle = await open(aside, 'wx', 0o400);
+    try {
+      await handle.writeFile(text);
+    } finally {
+      await handle.close();
+    }
+    await rename(aside, path);
+  } catch (error) {
+    await rm(aside, { force: true });
+    throw error;
+  }
+}

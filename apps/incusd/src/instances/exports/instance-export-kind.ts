@@ -1,0 +1,106 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { notFound } from '@incus/base/fault.js';
+import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
+import { type BackupLayout, CONTAINER_LAYOUT, MACHINE_LAYOUT } from '@incus/drivers/image/backup/backup-layout.js';
+import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
+import { type ExportPlace, instancePlace } from '../../storage/core/export-place.js';
+import { instanceOwner } from '../../storage/core/owner-key.js';
+import type { ExportKind, PackOrder } from '../../storage/exports/export-kind.js';
+import { packVolume } from '../../storage/exports/volume-archive.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { StoreOf } from '../../store.port.js';
+import { instanceKey } from '../../access/qualified-names.js';
+import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { SpecBuilder } from '../spec/spec-builder.js';
+import { describeForBackup } from '../listing/backup-description.js';
+import { ExportSettlement } from './export-settlement.js';
+import { BACKUP_EVENTS } from '../listing/backup-render.js';
+import { foldKeys, withKeys } from './portable-keys.js';
+import { DependentArchives, type PackedDependents } from '../../storage/dependents/dependent-archives.js';
+
+/** How the archives of each type are laid out. */
+export const LAYOUTS: Readonly<Record<InstanceType, BackupLayout>> = { container: CONTAINER_LAYOUT, 'virtual-machine': MACHINE_LAYOUT };
+
+/** The parts of a backup that are specific to instances. */
+@Injectable()
+export class InstanceExportKind implements ExportKind<InstanceRecord> {
+  readonly event = BACKUP_EVENTS.event;
+  readonly address = BACKUP_EVENTS.address;
+  readonly table = instanceBackups;
+  readonly key = instanceOwner;
+  readonly texts = {
+    create: 'Backing up instance',
+    rename: 'Renaming instance backup',
+    remove: 'Removing instance backup',
+    failure: 'Create backup',
+  };
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstancesService) private readonly instances: InstancesService,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(ExportSettlement) private readonly settlement: ExportSettlement,
+    @Inject(DependentArchives) private readonly dependents: DependentArchives,
+    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
+  ) {}
+
+  settle(): Promise<void> {
+    return this.settlement.settle();
+  }
+
+  owner(view: View, id: number): InstanceRecord {
+    const instance = findInstanceById(view, id);
+    if (instance === undefined) throw notFound('Instance not found');
+    return instance;
+  }
+
+  place({ project, name }: InstanceRecord): ExportPlace {
+    return instancePlace(instanceKey(project, name));
+  }
+
+  shown({ project, name }: InstanceRecord): string {
+    return `${project}/${name}`;
+  }
+
+  createdContext(): Readonly<Record<string, unknown>> {
+    return {};
+  }
+
+  isStreaming(instance: InstanceRecord): boolean {
+    return this.mounts.usable(this.specs.volumeOf(instance).pool).driver.backups !== undefined;
+  }
+
+  async pack(given: InstanceRecord, order: PackOrder): Promise<void> {
+    const instance = await this.interrupted.withOwnFiles(given);
+    if (order.rootOnly === true) return this.packWith(instance, order, { described: [], trees: [] });
+    return this.dependents.packing(instance, order.withSnapshots, (dependents) => this.packWith(instance, order, dependents));
+  }
+
+  private async packWith(instance: InstanceRecord, order: PackOrder, dependents: PackedDependents): Promise<void> {
+    const volume = this.specs.volumeOf(instance);
+    const described = await this.store.read((view) =>
+      describeForBackup(view, {
+        record: instance,
+        rendered: this.instances.render(instance),
+        volume,
+        withSnapshots: order.withSnapshots,
+        memberId: this.mounts.memberId(view),
+      }),
+    );
+    const config = withKeys(described, foldKeys);
+    const snapshots = config.snapshots.map((snapshot) => snapshot.name);
+    const packed = {
+      ref: { type: volume.type, diskName: volume.key },
+      layout: LAYOUTS[instance.type],
+      index: { name: instance.name, type: instance.type, snapshots, config: { ...config, dependent_volumes: dependents.described } },
+      dependents: dependents.trees,
+      description: backupConfigYaml(config),
+    } as const;
+    await packVolume(this.mounts.usable(volume.pool), packed, order);
+  }
+}

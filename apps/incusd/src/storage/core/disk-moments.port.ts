@@ -1,0 +1,37 @@
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import { port } from '../../port.js';
+
+export interface MomentOrder {
+  /** Who follows the changes of the disk, such as `backup`. Each reader has its own record of changes. */
+  readonly reader: string;
+  /** Names this moment. A reader never uses a name twice. */
+  readonly mark: string;
+  /** The mark of the moment that the reader has. Undefined: it has none. */
+  readonly since: string | undefined;
+}
+
+export interface MomentsRequest {
+  /** Disks on this member: the root disk of one VM and block volumes that are attached to it, or one custom block volume. */
+  readonly disks: readonly (MomentOrder & { readonly volume: StorageVolumeRecord })[];
+  /** Flushes the guest's file systems before the moment, if it has an agent. They are not frozen. */
+  readonly quiesce: boolean;
+  /** Called right after the moment, in the instance's turn: for NVRAM and TPM state. Keep it short. The guest is not paused. */
+  readonly atMoment?: () => Promise<void>;
+  readonly signal: AbortSignal;
+}
+
+/** Reads disks as they were at one instant, whether or not a VM is writing to them, and knows what has changed since an earlier one. */
+export interface DiskMoments {
+  /**
+   * The moments, in the order of the disks, are valid until `work` ends. A later request gets the changes since these marks if `work`
+   * succeeded, and in any case those since the marks in `since`: so a reader may crash, or fail, before it has stored the new mark.
+   * Must not be called in the turn of the instance or volume. Waits for other readers of the same VM. A stop, start, move or
+   * deletion may interrupt it: the moments then fail with a Fault `conflict`.
+   */
+  read<T>(request: MomentsRequest, work: (moments: readonly DiskMoment[]) => Promise<T>): Promise<T>;
+  /** Stops following the changes for this reader. Safe to repeat. */
+  forget(volume: StorageVolumeRecord, reader: string): Promise<void>;
+}
+
+export const DiskMoments = port('DiskMoments');

@@ -1,0 +1,283 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { StorageVolume, StorageVolumesPost, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject, findProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import {
+  findVolumeSnapshot,
+  listVolumeSnapshots,
+  snapshotsByVolume,
+  type StorageVolumeSnapshotRecord,
+} from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import {
+  customVolumeUsers,
+  deleteStorageVolume,
+  getStorageVolume,
+  imageFingerprints,
+  insertStorageVolume,
+  listStorageVolumes,
+  type StorageVolumeRecord,
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
+import { authorizerOf } from '../../access/authorizer.js';
+import { sees, seesInherited, seesPath } from '../../access/rights.js';
+import { StoreOf } from '../../store.port.js';
+import { ExportFiles } from '../exports/export-files.js';
+import { checkFree, findVolume, removeWithSnapshots, requestedContent, volumeEvent } from './custom-volumes.js';
+import { DaemonVolumes } from './daemon-storage-volumes.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { type NamedVolume, projectOfVolume, refOf, volumePlace, volumeType } from '../core/volume-names.js';
+import { VolumeNotes } from './volume-notes.js';
+import { snapshotAsVolume, volumeSnapshotEvent } from './volume-snapshot-render.js';
+import { VolumeTurns } from './volume-turns.js';
+import { admitVolume } from '@incus/db/repositories/admission/admission.js';
+import { ForeignObjects } from '../core/foreign-objects.port.js';
+import { UnfinishedRemovals } from './unfinished-removals.js';
+import { newVolumeConfig } from './volume-checks.js';
+import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
+
+/** What the ETag of a volume covers, in Incus' order. */
+export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
+  volume.name,
+  volume.type,
+  volume.config,
+];
+
+@Injectable()
+export class StorageVolumesService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(UnfinishedRemovals) private readonly unfinished: UnfinishedRemovals,
+    @Inject(ExportFiles) private readonly backups: ExportFiles,
+    @ForeignObjects private readonly foreign: ForeignObjects,
+  ) {}
+
+  /** @param type Undefined: of every type. */
+  async list(caller: Caller, pool: string, type: string | undefined): Promise<StorageVolume[]> {
+    const wanted = type === undefined ? undefined : volumeType(type);
+    return this.store.read((view) => {
+      getStoragePool(view, this.mounts.memberId(view), pool);
+      const shown = this.shownIn(caller, view);
+      const snapshots = snapshotsByVolume(view, pool);
+      return listStorageVolumes(view, pool)
+        .filter((volume) => (wanted === undefined || volume.type === wanted) && shown(volume))
+        .flatMap((volume) => [
+          this.render(caller, view, volume),
+          ...[...(snapshots.get(volume.id) ?? [])].sort(byName).map((snapshot) => this.renderSnapshot(caller, view, volume, snapshot)),
+        ]);
+    });
+  }
+
+  async get(caller: Caller, named: NamedVolume): Promise<StorageVolume> {
+    const { parent, snapshot } = splitSnapshotName(named.name);
+    return this.store.read((view) => {
+      const volume = this.find(caller, view, { ...named, name: parent });
+      if (snapshot === undefined) return this.render(caller, view, volume);
+      const found = findVolumeSnapshot(view, volume.id, snapshot);
+      if (found === undefined) throw notFound('Storage pool volume not found');
+      return this.renderSnapshot(caller, view, volume, found);
+    });
+  }
+
+  async state(caller: Caller, named: NamedVolume): Promise<StorageVolumeState> {
+    if (volumeType(named.type) === 'image') throw invalid(`Invalid storage volume type ${quote(named.type)}`);
+    const volume = await this.store.read((view) => {
+      try {
+        return this.find(caller, view, named);
+      } catch (cause) {
+        throw explainMissing(view, caller, named, cause);
+      }
+    });
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    const used = await driver.volumes.usageBytes(spec, refOf(volume));
+    if (used === undefined) return { usage: null };
+    return { usage: { used, total: await this.store.read((view) => rootSizeBytes(view, volume)) } };
+  }
+
+  /** Creates an empty volume. Copies, imports and migrations have their own services. */
+  async create(caller: Caller, pool: string, post: StorageVolumesPost): Promise<void> {
+    const contentType = requestedContent(post);
+    if (contentType === 'iso') throw new Fault('internal', 'Size cannot be zero');
+    if (isTrue(post.config['dependent']))
+      throw invalid(`Config key 'dependent' cannot be set on creation. Set it on the disk of an instance`);
+    const { driver, spec } = this.mounts.usable(pool);
+    const { project, nodeId } = await this.store.read((view) => ({
+      project: effectiveProject(view, caller.project, 'storage.volumes'),
+      nodeId: this.mounts.memberId(view),
+    }));
+    const key = { pool, project, type: 'custom', name: post.name, nodeId, contentType } as const;
+    const config = newVolumeConfig({ driver, spec }, this.mounts, post);
+    await this.store.read((view) => {
+      checkFree(view, key);
+      admitVolume(view, { ...key, config });
+    });
+    await this.turns.run(key, () =>
+      this.notes.creation(key, async (undo) => {
+        await driver.volumes.create(spec, { ...refOf(key), config }, caller.signal);
+        undo.add('remove the volume', () => driver.volumes.delete(spec, refOf(key)));
+        await this.store.transaction(async (tx) => {
+          // Features may have changed since.
+          if (effectiveProject(tx, caller.project, 'storage.volumes') !== project)
+            throw conflict('The project was changed during the request; try again');
+          this.requireCreated(tx, pool);
+          await insertStorageVolume(tx, { ...key, description: post.description, createdAt: new Date().toISOString(), config });
+          tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
+        });
+      }),
+    );
+  }
+
+  /** The row goes first: from then on nothing can start to use the volume. */
+  async remove(caller: Caller, named: NamedVolume): Promise<void> {
+    const type = volumeType(named.type);
+    const { driver, spec } = this.mounts.usable(named.pool);
+    const volume = await this.store.read((view) => this.find(caller, view, named));
+    if (type !== 'custom' && type !== 'image')
+      throw invalid(`Storage volumes of type ${quote(type)} cannot be deleted with the storage API`);
+    const unused = (view: View): StorageVolumeRecord => {
+      const found = getStorageVolume(view, volume);
+      if (type === 'custom' && this.users(view, found).length > 0) throw invalid('The storage volume is still in use');
+      return found;
+    };
+    const work = async (): Promise<void> => {
+      await this.store.transaction(async (tx) => {
+        const found = unused(tx);
+        for (const { name } of listVolumeSnapshots(tx, found.id))
+          tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-deleted', found, name));
+        await deleteStorageVolume(tx, found.id);
+        tx.emit(volumeEvent(caller, 'storage-volume-deleted', found));
+      });
+      if (type === 'image') return await driver.images.delete(spec, volume.name);
+      await this.backups.removeAll(volumePlace(volume));
+      await removeWithSnapshots({ driver, spec }, refOf(volume)).catch((error: unknown) => {
+        this.unfinished.retry(volume);
+        throw faultFrom('The volume is deleted, and the server keeps trying to remove its data', error);
+      });
+    };
+    const remove = async (): Promise<void> => {
+      await this.store.read(unused);
+      // An unpacked image is a cache: the pool sets it aside where it can.
+      await this.foreign.check(volume, { action: 'delete', setsAside: type === 'image' });
+      await (type === 'custom' ? this.notes.removal(volume, work) : work());
+    };
+    await this.turns.run(volume, remove, { urgent: 'delete' });
+  }
+
+  /** Which volumes of a pool belong to what the caller asked for. */
+  private shownIn(caller: Caller, view: View): (volume: StorageVolumeRecord) => boolean {
+    const isSeen = this.seenBy(caller, view);
+    if (caller.allProjects) return isSeen;
+    const { name } = getProject(view, caller.project);
+    const custom = effectiveProject(view, name, 'storage.volumes');
+    // Image volumes are a cache that all projects share: a project sees those of its own images.
+    const images = imageFingerprints(view, name);
+    const isThere = (volume: StorageVolumeRecord): boolean =>
+      volume.type === 'image' ? images.has(volume.name) : volume.project === (volume.type === 'custom' ? custom : name);
+    return authorizerOf(caller).projects?.has(name) === false || caller.scriptlet !== undefined
+      ? (volume) => isThere(volume) && isSeen(volume)
+      : isThere;
+  }
+
+  /** Which volumes of all projects the caller may see. */
+  private seenBy(caller: Caller, view: View): (volume: StorageVolumeRecord) => boolean {
+    const { projects } = authorizerOf(caller);
+    if (projects === undefined && caller.scriptlet === undefined) return () => true;
+    const seesCustom = seesInherited(view, caller, 'storage.volumes');
+    const images = new Set([...(projects ?? [])].flatMap((project) => [...imageFingerprints(view, project)]));
+    return ({ type, project, name, pool }) =>
+      type === 'image'
+        ? (projects === undefined || images.has(name)) && (caller.scriptlet?.allows('can_view', { type: 'image', project, name }) ?? true)
+        : type === 'custom'
+          ? seesCustom(project, `${pool}/custom/${name}`)
+          : sees(caller, 'storage_volume', project, `${pool}/${type}/${name}`);
+  }
+
+  private find(caller: Caller, view: View, named: NamedVolume): StorageVolumeRecord {
+    return findVolume(view, this.mounts.memberId(view), caller.project, named);
+  }
+
+  private requireCreated(view: View, pool: string): void {
+    if (getStoragePool(view, this.mounts.memberId(view), pool).status !== 'Created') throw notFound('Storage pool not found');
+  }
+
+  private users(view: View, volume: StorageVolumeRecord): readonly { readonly project: string; readonly path: readonly string[] }[] {
+    switch (volume.type) {
+      case 'container':
+      case 'virtual-machine':
+        return [{ project: volume.project, path: ['instances', volume.name] }];
+      case 'image':
+        return [{ project: volume.project, path: ['images', volume.name] }];
+      case 'custom':
+        if (this.daemonVolumes.uses(volume)) return [{ project: DEFAULT_PROJECT, path: [] }];
+        return customVolumeUsers(view, volume).map((user) => ({ project: user.project, path: [user.kind, user.name] }));
+      default:
+        return volume.type satisfies never;
+    }
+  }
+
+  private renderSnapshot(caller: Caller, view: View, volume: StorageVolumeRecord, snapshot: StorageVolumeSnapshotRecord): StorageVolume {
+    const ofInstance = volume.type === 'container' || volume.type === 'virtual-machine';
+    const users =
+      ofInstance && sees(caller, 'instance', volume.project, volume.name)
+        ? [link(volume.project, 'instances', volume.name, 'snapshots', snapshot.name)]
+        : [];
+    return snapshotAsVolume(this.render(caller, view, volume), snapshot, users);
+  }
+
+  /** A fragment names the key of this member that uses the volume, as in `/1.0?target=one#storage.images_volume`. */
+  private serverKeyLinks(view: View, volume: StorageVolumeRecord): string[] {
+    const key = volume.type === 'custom' && volume.project === DEFAULT_PROJECT ? this.daemonVolumes.keyOf(volume) : undefined;
+    if (key === undefined) return [];
+    const member = findNodeById(view, this.mounts.memberId(view))?.name ?? 'none';
+    if (![member, 'none', ''].includes(volume.location)) return [];
+    return [`/1.0${member === 'none' ? '' : `?target=${encodeURIComponent(member)}`}#${key}`];
+  }
+
+  render(caller: Caller, view: View, volume: StorageVolumeRecord): StorageVolume {
+    // The daemon itself is a user without a path.
+    const all = this.users(view, volume);
+    const users = all.filter((user) => user.path.length > 0 && seesPath(caller, user.project, user.path));
+    const isDependent = all.length > 0 && ownerOfDependent(view, volume) !== undefined;
+    return {
+      config: isDependent ? { ...volume.config, dependent: 'true' } : withoutDependentKey(volume.config),
+      description: volume.description,
+      name: volume.name,
+      type: volume.type,
+      used_by: [...users.map((user) => link(user.project, ...user.path)), ...this.serverKeyLinks(view, volume)],
+      location: volume.location,
+      content_type: volume.contentType,
+      project: volume.project,
+      created_at: volume.createdAt,
+    };
+  }
+}
+
+/** The `size` of the instance's root disk in bytes. Incus reports no total for other volumes. */
+function rootSizeBytes(view: View, { type, project, name }: StorageVolumeRecord): number {
+  if (type !== 'container' && type !== 'virtual-machine') return 0;
+  const devices = Object.values(findInstance(view, project, name)?.expandedDevices ?? {});
+  const root = devices.find((device) => device['type'] === 'disk' && device['path'] === '/' && (device['source'] ?? '') === '');
+  return sizeOf(root ?? {}) ?? 0;
+}
+
+/** In Incus' order among volumes. */
+const byName = (a: { readonly name: string }, b: { readonly name: string }): number => (a.name < b.name ? -1 : 1);
+
+/** Incus has a longer message for a missing volume when its state is requested. */
+function explainMissing(view: View, caller: Caller, named: NamedVolume, cause: unknown): unknown {
+  if (!(cause instanceof Fault) || cause.kind !== 'not-found' || findProject(view, caller.project) === undefined) return cause;
+  if (cause.message !== 'Storage pool volume not found') return cause;
+  const project = projectOfVolume(view, caller.project, volumeType(named.type));
+  const what = `Storage volume ${quote(named.name)} in project ${quote(project)} of type ${quote(named.type)}`;
+  return notFound(`${what} does not exist on pool ${quote(named.pool)}: Storage volume not found`);
+}

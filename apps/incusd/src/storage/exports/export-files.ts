@@ -1,0 +1,127 @@
+import { randomBytes } from 'node:crypto';
+import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { Inject, Injectable } from '@nestjs/common';
+import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Settings } from '../../config/settings.js';
+import { DaemonFolders } from '../core/daemon-folders.js';
+import type { ExportPlace } from '../core/export-place.js';
+import type { OwnerKey } from '../core/owner-key.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+
+/** Prefix of temporary files for imports and exports, as in Incus. */
+const WORKING_PREFIX = 'incus_backup_';
+
+/**
+ * The files of backups: INCUS_DIR/backups/PLACE/BACKUP.
+ *
+ * 1. A file under its final name is complete: it gets there by a rename within the same file system.
+ * 2. A directory is there as long as it holds anything.
+ */
+@Injectable()
+export class ExportFiles {
+  private readonly turns = new KeyedTurns();
+
+  constructor(
+    @Inject(DaemonFolders) private readonly folders: DaemonFolders,
+    @Settings private readonly settings: Settings,
+  ) {}
+
+  /** For the few small files of a backup that is not stored. It is in memory, so such a backup needs no free disk space. */
+  get notesDirectory(): string {
+    return this.settings.paths.run;
+  }
+
+  /** One at a time for the backups of one owner, and none while all of them move to another volume. */
+  exclusive<T>(owner: OwnerKey, work: () => Promise<T>): Promise<T> {
+    return this.turns.run(owner, () => this.use(work));
+  }
+
+  /** Runs `work`, which reads or writes files of backups, while they stay where they are. */
+  use<T>(work: () => Promise<T>): Promise<T> {
+    return this.folders.use('backups', work);
+  }
+
+  path(place: ExportPlace, backup: string): string {
+    return join(this.folder(place), backup);
+  }
+
+  /** A path for a temporary file, which the next start removes. */
+  working(): string {
+    return join(this.folders.path('backups'), `${WORKING_PREFIX}${randomBytes(8).toString('hex')}`);
+  }
+
+  /** Moves a complete file to its final name, replacing any orphan. Survives a power cut. */
+  async place(file: string, place: ExportPlace, backup: string): Promise<void> {
+    const target = this.path(place, backup);
+    await sync(file);
+    await mkdir(this.folder(place), { recursive: true, mode: 0o700 });
+    await rename(file, target);
+    await sync(dirname(target));
+  }
+
+  async exists(place: ExportPlace, backup: string): Promise<boolean> {
+    // Any other failure must not count as missing: the sweeper would delete the backup's record.
+    return (await ifPresent(stat(this.path(place, backup))))?.isFile() === true;
+  }
+
+  async move(place: ExportPlace, from: string, to: string): Promise<void> {
+    await rename(this.path(place, from), this.path(place, to));
+  }
+
+  async remove(place: ExportPlace, backup: string): Promise<void> {
+    await rm(this.path(place, backup), { force: true });
+    await removeIfEmpty(this.folder(place));
+  }
+
+  /** @param directory Below INCUS_DIR/backups. */
+  async placesIn(directory: string): Promise<ExportPlace[]> {
+    const names = await ifPresent(readdir(join(this.folders.path('backups'), directory)));
+    return (names ?? []).map((name) => `${directory}/${name}` as ExportPlace);
+  }
+
+  /** Removes all backups of one owner. Safe to repeat. */
+  async removeAll(place: ExportPlace): Promise<void> {
+    await rm(this.folder(place), { recursive: true, force: true });
+  }
+
+  /** Moves the backups of a renamed owner. Safe to repeat, in either direction, and without any backups. */
+  async follow(from: ExportPlace, to: ExportPlace): Promise<void> {
+    try {
+      await lstat(this.folder(from));
+      await mkdir(dirname(this.folder(to)), { recursive: true, mode: 0o700 });
+      await rename(this.folder(from), this.folder(to));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    }
+  }
+
+  /** Removes what earlier runs of the daemon were still working on. */
+  async clearWorking(): Promise<void> {
+    for (const root of [this.folders.path('backups'), this.notesDirectory])
+      for (const name of await readdir(root))
+        if (name.startsWith(WORKING_PREFIX)) await rm(join(root, name), { recursive: true, force: true });
+  }
+
+  private folder(place: ExportPlace): string {
+    return join(this.folders.path('backups'), place);
+  }
+}
+
+async function sync(path: string): Promise<void> {
+  const handle = await open(path, 'r');
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+async function removeIfEmpty(folder: string): Promise<void> {
+  try {
+    await rmdir(folder);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code !== 'ENOENT' && code !== 'ENOTEMPTY' && code !== 'EEXIST') throw error;
+  }
+}

@@ -1,0 +1,193 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, messageOf, notFound } from '@incus/base/fault.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { StoragePoolRecord } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/disks/idmapped-mounts.js';
+import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import { holdsVolumes, needsSurrender, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
+import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import type { UsablePool } from '../core/usable-pool.js';
+import { WarningsService } from '../../warnings/warnings.service.js';
+import { KnownPools } from './known-pools.js';
+import { PoolLeftovers } from './pool-leftovers.js';
+import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
+
+/** Interval between attempts to mount an unavailable pool, whose device may come back. */
+const RETRY_MS = 60_000;
+
+const isRemote = ({ driver }: StoragePoolRecord): boolean => STORAGE_DRIVERS.get(driver)?.remote === true;
+
+/** Mounts this member's pools. A pool that cannot be mounted is unavailable and is retried; the daemon continues without it. */
+@Injectable()
+export class PoolMounts {
+  /** Why pools cannot be used here, by name. */
+  private readonly unavailable = new Map<string, string>();
+  private retry: NodeJS.Timeout | undefined;
+
+  constructor(
+    @Inject(KnownPools) private readonly known: KnownPools,
+    @Inject(PoolLeftovers) private readonly leftovers: PoolLeftovers,
+    @StorageDriversOf private readonly drivers: StorageDrivers,
+    @Settings private readonly settings: Settings,
+    @Inject(WarningsService) private readonly warnings: WarningsService,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Mounts every pool. Those on the network wait side by side for their servers. */
+  async start(): Promise<void> {
+    this.known.follow(() => this.forgetUnknown());
+    await this.leftovers.sweep();
+    const pools = [...this.known.byName().values()];
+    const remote = Promise.all(pools.filter(isRemote).map((pool) => this.mount(pool)));
+    for (const pool of pools) if (!isRemote(pool)) await this.mount(pool);
+    await remote;
+  }
+
+  /**
+   * Ends what runs in the background. Pools stay mounted, because instances keep running. When the host shuts down, its locks are
+   * released: other members would wait for them to expire, and sanlock would reset the host.
+   */
+  async stop({ host } = { host: false }): Promise<void> {
+    clearTimeout(this.retry);
+    this.retry = undefined;
+    for (const pool of host ? this.namesToSurrender : []) {
+      const { driver, spec } = this.usable(pool);
+      await driver.pools.unmount(spec).catch((error: unknown) => this.log.error({ err: error, pool }, 'could not release a storage pool'));
+    }
+    this.known.unfollow();
+    for (const driver of this.drivers.all) await driver.stop();
+  }
+
+  get names(): readonly string[] {
+    return [...this.known.byName().keys()];
+  }
+
+  get namesWithVolumes(): readonly string[] {
+    return [...this.known.byName().values()].filter(holdsVolumes).map(({ name }) => name);
+  }
+
+  /** The usable pools whose volumes no other member can take while this host has them. */
+  get namesToSurrender(): readonly string[] {
+    return [...this.known.byName().values()].filter((pool) => needsSurrender(pool) && this.isUsable(pool.name)).map(({ name }) => name);
+  }
+
+  /** Names of the drivers that some pool needs. */
+  driversInUse(): ReadonlySet<string> {
+    return new Set([...this.known.byName().values()].map((pool) => pool.driver));
+  }
+
+  isAvailable(name: string): boolean {
+    return !this.unavailable.has(name);
+  }
+
+  /** Whether it can be used on this member right now. */
+  isUsable(name: string): boolean {
+    const pool = this.known.byName().get(name);
+    return (
+      pool?.status === 'Created' && pool.localStatus === 'Created' && this.isAvailable(name) && this.drivers.find(pool.driver) !== undefined
+    );
+  }
+
+  setAvailable(name: string): void {
+    this.unavailable.delete(name);
+    const pool = this.known.byName().get(name);
+    if (pool === undefined) return;
+    this.warnings.resolve({ kind: 'storagePoolUnavailable', entity: { type: 'storagePool', id: pool.id } });
+    if (!this.settings.fake && holdsVolumes(pool)) void this.tryIdmappedMounts(pool);
+  }
+
+  /** Privileged containers and custom volumes work without them, so that the pool stays usable. */
+  private async tryIdmappedMounts(pool: StoragePoolRecord): Promise<void> {
+    const what = { kind: 'instanceTypeNotOperational', entity: { type: 'storagePool', id: pool.id } } as const;
+    try {
+      const fileSystem = await withoutIdmappedMounts(this.settings.paths.sidecar, this.specOf(pool).path);
+      if (fileSystem === undefined) return this.warnings.resolve(what);
+      const message = `Unprivileged containers cannot run in storage pool "${pool.name}": ${idmappedMountsAdvice(fileSystem)}`;
+      this.warnings.report({ ...what, message });
+      this.log.warn({ pool: pool.name }, message);
+    } catch (error) {
+      this.log.warn({ err: error, pool: pool.name }, 'could not test idmapped mounts');
+    }
+  }
+
+  setUnavailable(name: string, reason: string): void {
+    this.unavailable.set(name, reason);
+    const pool = this.known.byName().get(name);
+    if (pool !== undefined)
+      this.warnings.report({ kind: 'storagePoolUnavailable', message: reason, entity: { type: 'storagePool', id: pool.id } });
+  }
+
+  /** @throws Fault `not-found`, or `unavailable` when it is not usable on this member. */
+  usable(name: string): UsablePool {
+    const pool = this.known.byName().get(name);
+    if (pool === undefined) throw notFound('Storage pool not found');
+    if (pool.status === 'Pending' || pool.localStatus !== 'Created') throw new Fault('unavailable', 'Specified pool is not fully created');
+    const driver = this.drivers.find(pool.driver);
+    if (driver === undefined || pool.status === 'Errored' || this.unavailable.has(name)) {
+      throw new Fault('unavailable', 'Storage pool is unavailable on this server', {
+        pool: name,
+        reason: this.unavailable.get(name) ?? pool.status,
+      });
+    }
+    return { driver, spec: this.specOf(pool) };
+  }
+
+  specOf(pool: Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>): PoolSpec {
+    return this.known.specOf(pool);
+  }
+
+  /** Every member has to know the keys that are new in the configuration of a pool or volume. @throws Fault `invalid` */
+  requireKnownToMembers(config: ConfigMap, before: ConfigMap = {}): void {
+    this.known.requireKnownToMembers(config, before);
+  }
+
+  /** @throws Fault `invalid` while an upgrade is not finished */
+  requireDriverKnownToMembers(driver: string): void {
+    this.known.requireDriverKnownToMembers(driver);
+  }
+
+  /** This member's key in the database. */
+  memberId(view: View): number {
+    return this.known.memberId(view);
+  }
+
+  /** A new pool must not inherit the failure of a deleted pool with the same name. */
+  private forgetUnknown(): void {
+    if (this.unavailable.size === 0) return;
+    const pools = this.known.byName();
+    for (const name of [...this.unavailable.keys()]) if (!pools.has(name)) this.unavailable.delete(name);
+  }
+
+  private async mount(pool: StoragePoolRecord): Promise<void> {
+    if (pool.status !== 'Created' || pool.localStatus !== 'Created') return;
+    try {
+      const driver = await this.drivers.require(pool.driver);
+      await driver.pools.mount(this.specOf(pool));
+      this.setAvailable(pool.name);
+      this.log.info({ pool: pool.name }, 'storage pool mounted');
+    } catch (error) {
+      this.setUnavailable(pool.name, messageOf(error));
+      this.log.error({ err: error, pool: pool.name }, 'storage pool is unavailable');
+    }
+  }
+
+  /** Tries the unavailable pools again until all are mounted. */
+  retryUnavailable(onMounted: (pool: string) => void): void {
+    if (this.unavailable.size === 0) return;
+    this.retry = setTimeout(() => void this.mountMissing(onMounted), RETRY_MS);
+    this.retry.unref();
+  }
+
+  private async mountMissing(onMounted: (pool: string) => void): Promise<void> {
+    const pools = this.known.byName();
+    for (const name of [...this.unavailable.keys()]) {
+      const pool = pools.get(name);
+      if (pool === undefined) this.unavailable.delete(name);
+      else await this.mount(pool);
+      if (this.isUsable(name)) onMounted(name);
+    }
+    this.retryUnavailable(onMounted);
+  }
+}

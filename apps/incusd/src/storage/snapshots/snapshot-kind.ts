@@ -1,0 +1,91 @@
+import type { Fault } from '@incus/base/fault.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { VolumeIntent } from '@incus/db/local/local-store.js';
+import type { Tx, View } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import type { OwnerKey } from '../core/owner-key.js';
+
+/** An instance or a custom volume, as far as its snapshots need to know it. */
+export interface SnapshotOwner {
+  readonly id: number;
+  readonly project: string;
+  readonly name: string;
+}
+
+export interface WantedSnapshot {
+  readonly name: string;
+  /** RFC 3339; undefined: never. */
+  readonly expiresAt: string | undefined;
+  /** With the memory of the instance. */
+  readonly stateful: boolean;
+}
+
+export interface StoredSnapshot {
+  readonly id: number;
+  /** Without the owner's name. */
+  readonly name: string;
+  readonly createdAt: string;
+}
+
+export interface ExpiringSnapshot extends Pick<StoredSnapshot, 'id' | 'name'> {
+  readonly ownerId: number;
+  /** RFC 3339. */
+  readonly expiresAt: string;
+}
+
+export interface SnapshotChange {
+  readonly action: 'take' | 'rename' | 'delete';
+  readonly name: string;
+  /** Of a rename. */
+  readonly newName?: string;
+}
+
+/** What differs between snapshots of instances and of custom volumes. {@link Snapshots} does the rest. */
+export interface SnapshotKind<O extends SnapshotOwner = SnapshotOwner> {
+  /** Descriptions of operations. */
+  readonly texts: { readonly take: string; readonly expire: string };
+  key(ownerId: number): OwnerKey;
+  /** As it is now. @throws Fault `not-found` */
+  owner(view: View, ownerId: number): O;
+  /** For error messages: `default/web1`. */
+  shown(owner: O): string;
+  /** The configuration in force, with `snapshots.*`. */
+  config(owner: O): ConfigMap;
+  /** The volume on disk, as recovery notes identify it. */
+  volume(owner: O): VolumeIntent;
+  /**
+   * Runs `work` when earlier changes of the owner have ended and what they left unfinished is completed.
+   * @param work Gets the owner as it is then.
+   */
+  exclusive<T>(owner: O, work: (now: O) => Promise<T>): Promise<T>;
+  /** Wraps a change inside the owner's turn, for an owner whose snapshots include other volumes. */
+  around?(owner: O, change: SnapshotChange, work: () => Promise<void>): Promise<void>;
+
+  /** @throws Fault `invalid` */
+  checkName(owner: O, name: string): void;
+  /** @throws Fault when the owner, as it is now, cannot have such a snapshot. */
+  checkTaking(owner: O, wanted: WantedSnapshot): void;
+  nameTaken(owner: O, name: string, change: 'take' | 'rename'): Fault;
+  missing(owner: O, name: string): Fault;
+
+  /** Oldest first. */
+  list(view: View, ownerId: number): readonly StoredSnapshot[];
+  /** Changes of rows emit their lifecycle events, too. */
+  insertRow(tx: Tx, caller: Caller | undefined, owner: O, snapshot: WantedSnapshot & Pick<StoredSnapshot, 'createdAt'>): Promise<void>;
+  renameRow(tx: Tx, caller: Caller | undefined, owner: O, snapshot: StoredSnapshot, newName: string): Promise<void>;
+  deleteRow(tx: Tx, caller: Caller | undefined, owner: O, snapshot: StoredSnapshot): Promise<void>;
+
+  isOnDisk(owner: O, name: string): Promise<boolean>;
+  /** Undoes itself on failure. */
+  copy(caller: Caller | undefined, owner: O, wanted: WantedSnapshot, signal: AbortSignal): Promise<void>;
+  renameCopy(owner: O, name: string, newName: string): Promise<void>;
+  /** Safe to repeat. */
+  deleteCopy(owner: O, name: string): Promise<void>;
+
+  /** Snapshots on a cluster member that expire at some time. */
+  expiring(view: View, memberId: number): readonly ExpiringSnapshot[];
+  /** Owners on a cluster member that may have a schedule. */
+  schedulable(view: View, memberId: number): readonly O[];
+  /** Whether scheduled snapshots are taken in the owner's present state. */
+  isReady(owner: O): boolean;
+}

@@ -1,0 +1,100 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { Clock } from '@incus/base/clock.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { ClockOf } from '../../clock.js';
+import { Log } from '../../log.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { OperationsService } from '../../operations/operations.service.js';
+import { runScheduled } from '../../operations/scheduled-work.js';
+import { StoreOf } from '../../store.port.js';
+import { isAllowed } from '../core/restrictions.js';
+import type { SnapshotKind, SnapshotOwner } from './snapshot-kind.js';
+import { isScheduled, minuteOf } from './snapshot-schedule.js';
+import { SnapshotSweeper } from './snapshot-sweeper.js';
+import { Snapshots } from './snapshots.js';
+
+const MINUTE_MS = 60_000;
+/** At most this many missed minutes are caught up after a suspend or a clock jump. */
+const CATCH_UP_MINUTES = 10;
+
+/**
+ * Once a minute, and when the daemon starts: removes expired snapshots of instances and custom volumes, then takes those that
+ * are scheduled.
+ *
+ * 1. Each minute is looked at exactly once while the daemon runs.
+ * 2. After a start in the middle of a minute, an owner with a snapshot of that minute gets no second one.
+ */
+@Injectable()
+export class SnapshotScheduler {
+  private readonly stopping = new AbortController();
+  private loop: Promise<void> | undefined;
+  /** Start of the last minute that was looked at, in milliseconds since 1970. */
+  private seenMs: number | undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ClockOf private readonly clock: Clock,
+    @ThisMemberOf private readonly thisMember: Pick<ThisMember, 'id'>,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(Snapshots) private readonly snapshots: Snapshots,
+    @Inject(SnapshotSweeper) private readonly sweeper: SnapshotSweeper,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(kinds: readonly SnapshotKind[]): void {
+    this.loop = this.run(kinds);
+  }
+
+  /** Work in progress is finished first. */
+  async stop(): Promise<void> {
+    this.stopping.abort();
+    await this.loop;
+  }
+
+  private async run(kinds: readonly SnapshotKind[]): Promise<void> {
+    const { signal } = this.stopping;
+    while (!signal.aborted) {
+      await this.tick(kinds).catch((error: unknown) => this.log.error({ err: error }, 'could not run snapshot schedules'));
+      const untilNextMs = MINUTE_MS - (this.clock.nowMs() % MINUTE_MS);
+      await this.clock.sleep(untilNextMs, signal).catch((error: unknown) => {
+        if (!signal.aborted) throw error;
+      });
+    }
+  }
+
+  /** Checks all owners once. Expired snapshots are deleted first, to free space. */
+  async tick(kinds: readonly SnapshotKind[]): Promise<void> {
+    for (const kind of kinds) await this.sweeper.sweep(kind, this.clock.nowMs(), this.stopping.signal);
+    const minutes = this.nextMinutes();
+    for (const kind of kinds) await this.takeDue(kind, minutes);
+  }
+
+  private async takeDue(kind: SnapshotKind, minutes: readonly number[]): Promise<void> {
+    await runScheduled(this.operations, {
+      description: kind.texts.take,
+      items: this.store.readNow((view) => kind.schedulable(view, this.thisMember.id).filter((owner) => isDue(view, kind, owner, minutes))),
+      name: (owner) => kind.shown(owner),
+      work: (owner, signal) => this.snapshots.takeScheduled(kind, owner, signal),
+      stopping: this.stopping.signal,
+    });
+  }
+
+  /** Minutes since the last look, this one included. */
+  private nextMinutes(): number[] {
+    const thisMs = Math.floor(this.clock.nowMs() / MINUTE_MS) * MINUTE_MS;
+    const seenMs = this.seenMs ?? thisMs - MINUTE_MS;
+    const missed = (thisMs - seenMs) / MINUTE_MS;
+    // After a small backward jump, skip the minutes that were checked. After a large one, assume that the clock was wrong before.
+    if (missed <= 0 && missed > -CATCH_UP_MINUTES) return [];
+    this.seenMs = thisMs;
+    const count = missed > 0 ? Math.min(missed, CATCH_UP_MINUTES) : 1;
+    return Array.from({ length: count }, (_, index) => thisMs - (count - 1 - index) * MINUTE_MS);
+  }
+}
+
+function isDue(view: View, kind: SnapshotKind, owner: SnapshotOwner, minutes: readonly number[]): boolean {
+  const schedule = kind.config(owner)['snapshots.schedule'] ?? '';
+  if (schedule === '' || !minutes.some((ms) => isScheduled(schedule, minuteOf(new Date(ms)), owner.id))) return false;
+  if (!kind.isReady(owner) || !isAllowed(view, owner.project, 'snapshot')) return false;
+  return !kind.list(view, owner.id).some((snapshot) => Date.parse(snapshot.createdAt) >= (minutes[0] ?? 0));
+}

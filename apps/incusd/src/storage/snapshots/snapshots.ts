@@ -1,0 +1,210 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { expiryAfter, expiryOf } from '@incus/api/values/expiry.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import type { Operation, OperationShown } from '../../operations/operation.js';
+import { OperationsService } from '../../operations/operations.service.js';
+import { StoreOf } from '../../store.port.js';
+import { IntentLog } from '../core/intent-log.js';
+import { ReservedNames } from '../core/reserved-names.js';
+import type { SnapshotChange, SnapshotKind, SnapshotOwner, StoredSnapshot, WantedSnapshot } from './snapshot-kind.js';
+import { nextSnapshotName } from './snapshot-name.js';
+import { ForeignObjects } from '../core/foreign-objects.port.js';
+
+/** A snapshot as a request describes it. */
+export interface RequestedSnapshot {
+  /** Empty: by `snapshots.pattern`. */
+  readonly name: string;
+  /** Null: by the configuration. */
+  readonly expiresAt: string | null;
+  readonly stateful: boolean;
+  /** `snapshots.expiry.manual` does not apply. */
+  readonly isScheduled?: boolean;
+}
+
+/** A snapshot by the owner's configuration alone. */
+export const UNNAMED: RequestedSnapshot = { name: '', expiresAt: null, stateful: false, isScheduled: true };
+
+/**
+ * Takes, renames and deletes snapshots of instances and of custom volumes.
+ *
+ * A snapshot is copied first and its row comes last; when it is deleted, the row goes first
+ * (`docs/decisions/0002-directory-first-row-last.md`).
+ */
+@Injectable()
+export class Snapshots {
+  private readonly reserved = new ReservedNames();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+    @ForeignObjects private readonly foreign: ForeignObjects,
+  ) {}
+
+  /** @param shown What the operation shows besides its description, by the snapshot's name. */
+  create<O extends SnapshotOwner>(
+    caller: Caller,
+    kind: SnapshotKind<O>,
+    owner: O,
+    post: RequestedSnapshot,
+    shown: (name: string) => OperationShown,
+  ): Operation {
+    const wanted = this.plan(kind, owner, post);
+    return this.reserved.during(kind.key(owner.id), wanted.name, (release) =>
+      this.operations.begin(caller, {
+        ...shown(wanted.name),
+        description: kind.texts.take,
+        run: (_operation, signal) => this.take(caller, kind, owner, wanted, signal).finally(release),
+      }),
+    );
+  }
+
+  async takeScheduled(kind: SnapshotKind, owner: SnapshotOwner, signal: AbortSignal): Promise<void> {
+    const wanted = this.plan(kind, owner, UNNAMED);
+    await this.reserved.during(kind.key(owner.id), wanted.name, (release) =>
+      this.take(undefined, kind, owner, wanted, signal).finally(release),
+    );
+  }
+
+  /** Chooses name and expiry, by the request or the owner's configuration. @throws Fault */
+  plan<O extends SnapshotOwner>(kind: SnapshotKind<O>, owner: O, post: RequestedSnapshot): WantedSnapshot {
+    const now = new Date();
+    const config = kind.config(owner);
+    const name = post.name === '' ? this.nextName(kind, owner, config['snapshots.pattern'] ?? '', now) : post.name;
+    kind.checkName(owner, name);
+    const age = (post.isScheduled ? '' : config['snapshots.expiry.manual']) || (config['snapshots.expiry'] ?? '');
+    const expiresAt = post.expiresAt === null ? expiryAfter(now, age)?.toISOString() : expiryOf(post.expiresAt);
+    return { name, expiresAt, stateful: post.stateful };
+  }
+
+  /** Must be called while nothing else changes the owner, as inside of {@link SnapshotKind.exclusive}. */
+  takeInTurn<O extends SnapshotOwner>(
+    caller: Caller | undefined,
+    kind: SnapshotKind<O>,
+    owner: O,
+    wanted: WantedSnapshot,
+    signal: AbortSignal,
+  ): Promise<void> {
+    return this.reserved.during(kind.key(owner.id), wanted.name, (release) =>
+      this.takeNow(caller, kind, owner, wanted, signal).finally(release),
+    );
+  }
+
+  /** @param snapshot May have another name when its turn comes. */
+  async rename(
+    caller: Caller,
+    kind: SnapshotKind,
+    owner: SnapshotOwner,
+    snapshot: Pick<StoredSnapshot, 'id' | 'name'>,
+    newName: string,
+  ): Promise<void> {
+    await kind.exclusive(owner, async (now) => {
+      const current = this.current(kind, now, snapshot);
+      const { name } = current;
+      if (this.isStored(kind, now, newName)) throw kind.nameTaken(now, newName, 'rename');
+      await around(kind, now, { action: 'rename', name, newName }, () =>
+        this.intents.run(kind.volume(now), { kind: 'rename', snapshot: name, value: newName }, async (undo) => {
+          await kind.renameCopy(now, name, newName);
+          undo.add('rename the snapshot back', () => kind.renameCopy(now, newName, name));
+          await this.store.transaction((tx) => kind.renameRow(tx, caller, now, current, newName));
+        }),
+      );
+    });
+  }
+
+  /** @param caller Undefined: the daemon itself. */
+  async remove(
+    caller: Caller | undefined,
+    kind: SnapshotKind,
+    owner: SnapshotOwner,
+    snapshot: Pick<StoredSnapshot, 'id' | 'name'>,
+  ): Promise<void> {
+    await kind.exclusive(owner, (now) => this.removeInTurn(caller, kind, now, snapshot));
+  }
+
+  /** As {@link takeInTurn}. */
+  private async removeInTurn<O extends SnapshotOwner>(
+    caller: Caller | undefined,
+    kind: SnapshotKind<O>,
+    owner: O,
+    snapshot: Pick<StoredSnapshot, 'id' | 'name'>,
+  ): Promise<void> {
+    const current = this.current(kind, owner, snapshot);
+    await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: current.name });
+    await around(kind, owner, { action: 'delete', name: current.name }, () =>
+      this.intents.run(
+        kind.volume(owner),
+        { snapshot: current.name },
+        () => this.store.transaction((tx) => kind.deleteRow(tx, caller, owner, current)),
+        () => kind.deleteCopy(owner, current.name),
+      ),
+    );
+  }
+
+  /** Deletes the snapshots that the source of a refresh lacks, unless the refresh will be refused. Call in the owner's turn. */
+  async prepareRefresh<O extends SnapshotOwner>(
+    caller: Caller | undefined,
+    kind: SnapshotKind<O>,
+    owner: O,
+    extra: readonly Pick<StoredSnapshot, 'id' | 'name'>[],
+  ): Promise<void> {
+    await this.foreign.check(kind.volume(owner), { action: 'replace' });
+    for (const { name } of extra) await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: name });
+    for (const snapshot of extra) await this.removeInTurn(caller, kind, owner, snapshot);
+  }
+
+  private take<O extends SnapshotOwner>(
+    caller: Caller | undefined,
+    kind: SnapshotKind<O>,
+    owner: O,
+    wanted: WantedSnapshot,
+    signal: AbortSignal,
+  ): Promise<void> {
+    return kind.exclusive(owner, (now) => this.takeNow(caller, kind, now, wanted, signal));
+  }
+
+  private async takeNow<O extends SnapshotOwner>(
+    caller: Caller | undefined,
+    kind: SnapshotKind<O>,
+    owner: O,
+    wanted: WantedSnapshot,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { name } = wanted;
+    kind.checkTaking(owner, wanted);
+    // A directory without a row is left for the operator: with a note, the next start would remove it.
+    if (this.isStored(kind, owner, name) || (await kind.isOnDisk(owner, name))) throw kind.nameTaken(owner, name, 'take');
+    const createdAt = new Date().toISOString();
+    await around(kind, owner, { action: 'take', name }, () =>
+      this.intents.run(kind.volume(owner), { snapshot: name }, async (undo) => {
+        await kind.copy(caller, owner, wanted, signal);
+        undo.add('delete the snapshot', () => kind.deleteCopy(owner, name));
+        await this.store.transaction((tx) => kind.insertRow(tx, caller, owner, { ...wanted, createdAt }));
+      }),
+    );
+  }
+
+  private nextName(kind: SnapshotKind, owner: SnapshotOwner, pattern: string, now: Date): string {
+    const stored = this.store.readNow((view) => kind.list(view, owner.id)).map(({ name }) => name);
+    return nextSnapshotName(pattern, [...stored, ...this.reserved.of(kind.key(owner.id))], now);
+  }
+
+  private isStored(kind: SnapshotKind, owner: SnapshotOwner, name: string): boolean {
+    return this.store.readNow((view) => kind.list(view, owner.id)).some((snapshot) => snapshot.name === name);
+  }
+
+  /** @throws Fault `not-found` */
+  private current(kind: SnapshotKind, owner: SnapshotOwner, { id, name }: Pick<StoredSnapshot, 'id' | 'name'>): StoredSnapshot {
+    const found = this.store.readNow((view) => kind.list(view, owner.id)).find((snapshot) => snapshot.id === id);
+    if (found === undefined) throw kind.missing(owner, name);
+    return found;
+  }
+}
+
+const around = <O extends SnapshotOwner>(
+  kind: SnapshotKind<O>,
+  owner: O,
+  change: SnapshotChange,
+  work: () => Promise<void>,
+): Promise<void> => kind.around?.(owner, change, work) ?? work();

@@ -1,0 +1,37 @@
+import { Global, Module } from '@nestjs/common';
+import { ClockOf, systemClock } from '../clock.js';
+import { OperationsModule } from '../operations/operations.module.js';
+import { ExportFiles } from './exports/export-files.js';
+import { ExportSweeper } from './exports/export-sweeper.js';
+import { Exports } from './exports/exports.js';
+import { StreamedExports } from './exports/streamed-exports.js';
+import { Uploads } from './exports/uploads.js';
+import { DaemonFolders } from './core/daemon-folders.js';
+import { IntentLog } from './core/intent-log.js';
+import { Migrations } from './migration/migrations.js';
+import { SnapshotScheduler } from './snapshots/snapshot-scheduler.js';
+import { SnapshotSweeper } from './snapshots/snapshot-sweeper.js';
+import { Snapshots } from './snapshots/snapshots.js';
+
+const shared = [
+  DaemonFolders,
+  IntentLog,
+  ExportFiles,
+  Exports,
+  StreamedExports,
+  ExportSweeper,
+  Uploads,
+  Snapshots,
+  SnapshotSweeper,
+  SnapshotScheduler,
+  Migrations,
+];
+
+/** Shared by instances and custom volumes. Global: both need all of it. */
+@Global()
+@Module({
+  imports: [OperationsModule],
+  providers: [...shared, { provide: ClockOf.token, useValue: systemClock }],
+  exports: shared,
+})
+export class StorageCoreModule {}

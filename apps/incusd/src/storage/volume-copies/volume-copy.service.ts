@@ -1,0 +1,294 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
+import type { StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
+import { requireShortLists } from '@incus/api/values/list-limits.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import {
+  findVolumeSnapshot,
+  insertVolumeSnapshot,
+  listVolumeSnapshots,
+  type StorageVolumeSnapshotRecord,
+} from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import {
+  findStorageVolume,
+  getStorageVolume,
+  insertStorageVolume,
+  type StorageVolumeRecord,
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { Store, Tx, View } from '@incus/db/store/store.js';
+import type { CopySource, PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import type { StorageDriver } from '@incus/drivers/storage/driver.js';
+import type { Caller } from '../../access/caller.js';
+import { demandVolumeFiles, demandVolumeRefresh } from '../../access/referenced-objects.js';
+import type { Operation } from '../../operations/operation.js';
+import { OperationsService } from '../../operations/operations.service.js';
+import { StoreOf } from '../../store.port.js';
+import { checkFree, findVolume, removeWithSnapshots, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { compareSnapshots } from '../snapshots/compare-snapshots.js';
+import { Snapshots } from '../snapshots/snapshots.js';
+import { copySource, type UsablePool } from '../core/usable-pool.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { refOf, specOf } from '../core/volume-names.js';
+import { type OwnVolume, VolumeNotes } from '../custom-volumes/volume-notes.js';
+import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
+import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
+import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { isUsedByRunning } from '../core/volume-users.js';
+import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
+import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
+import { requireCountedSize } from '../core/counted-size.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
+import { reconcileVolumeSize } from '../core/disk-size-setting.js';
+import { refuseDependent } from '../core/dependent-rules.js';
+import { knownConfig } from '../core/known-config.js';
+
+/** What is copied: a volume, or one of its snapshots. */
+interface Source {
+  readonly volume: StorageVolumeRecord;
+  readonly snapshot: StorageVolumeSnapshotRecord | undefined;
+}
+
+/** Everything decided about a copy before anything is done. */
+interface Plan {
+  readonly source: Source;
+  readonly target: OwnVolume;
+  readonly description: string;
+  readonly config: ConfigMap;
+  readonly withSnapshots: boolean;
+  readonly excludeOlder: boolean;
+}
+
+/** `POST` of a custom volume that names a source on this server: another volume or one of its snapshots, of any pool and project. */
+@Injectable()
+export class VolumeCopyService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(Snapshots) private readonly snapshots: Snapshots,
+    @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+  ) {}
+
+  async copy(caller: Caller, pool: string, post: StorageVolumesPost): Promise<Operation> {
+    requestedContent(post);
+    this.mounts.usable(pool);
+    const plan = await this.store.read((view) => this.plan(view, caller, pool, post));
+    const isRefresh = post.source.type === 'copy' && (await this.store.read((view) => findStorageVolume(view, plan.target))) !== undefined;
+    if (isRefresh && !post.source.refresh) throw conflict('Volume by that name already exists');
+    return this.operations.begin(caller, {
+      description: 'Copying storage volume',
+      project: caller.project,
+      resources: {},
+      run: (_operation, signal) =>
+        this.turns.runBoth(plan.source.volume, plan.target, () =>
+          isRefresh ? this.refresh(caller, plan, signal) : this.carryOut(caller, plan, signal),
+        ),
+    });
+  }
+
+  private plan(view: View, caller: Caller, pool: string, post: StorageVolumesPost): Plan {
+    const nodeId = this.mounts.memberId(view);
+    getStoragePool(view, nodeId, pool);
+    const project = effectiveProject(view, caller.project, 'storage.volumes');
+    const sourceProject = (post.source.project ?? '') === '' ? caller.project : (post.source.project ?? '');
+    const { parent, snapshot: snapshotName } = splitSnapshotName(post.source.name);
+    const sourcePool = post.source.pool === '' ? pool : post.source.pool;
+    demandVolumeFiles(view, caller, sourceProject, sourcePool, parent);
+    if (post.source.refresh) demandVolumeRefresh(view, caller, pool, post.name);
+    const volume = findVolume(view, nodeId, sourceProject, { pool: sourcePool, type: 'custom', name: parent });
+    if (volume.nodeId !== nodeId) throw conflict('The volume has moved to another cluster member. Retry');
+    const snapshot = snapshotName === undefined ? undefined : findVolumeSnapshot(view, volume.id, snapshotName);
+    if (snapshotName !== undefined && snapshot === undefined) throw notFound('Storage pool volume not found');
+    const from = snapshot ?? volume;
+    const asked = Object.keys(post.config).length > 0 ? post.config : from.config;
+    const target: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType: volume.contentType };
+    const { driver } = this.mounts.usable(pool);
+    // Keys of the source that only its own driver has, such as `btrfs.compression`, are left out.
+    const known = this.mounts.usable(volume.pool).driver === driver ? asked : knownConfig(driver, target, from.config);
+    const config = Object.fromEntries(Object.entries(asked).filter(([key, value]) => key in known || from.config[key] !== value));
+    requireShortLists([config]);
+    this.mounts.requireKnownToMembers(config, from.config);
+    validateChanges(config, from.config, (judged) => driver.volumes.validate('custom', judged, post.name, volume.contentType));
+    return {
+      source: { volume, snapshot },
+      target,
+      description: post.description === '' ? from.description : post.description,
+      config,
+      withSnapshots: snapshot === undefined && !post.source.volume_only,
+      excludeOlder: post.source.refresh_exclude_older,
+    };
+  }
+
+  /** Creates the directories first and the rows last, under an intent. Call it inside the turns of both volumes. */
+  private async carryOut(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
+    const { target } = plan;
+    await this.store.read((view) => checkFree(view, target));
+    const source = await this.current(plan.source);
+    const snapshots = plan.withSnapshots ? await this.store.read((view) => listVolumeSnapshots(view, source.volume.id)) : [];
+    await this.store.read((view) => admitArrivingVolume(view, { ...target, config: plan.config }, snapshots.length));
+    await this.notes.creation(target, async (undo) => {
+      await this.copyTrees({ source, target, config: plan.config, snapshots }, undo, signal);
+      const { driver, spec } = this.mounts.usable(target.pool);
+      await requireCountedSize(this.store, { ...target, config: plan.config }, driver.volumes.path(spec, refOf(target)));
+      await this.store.transaction(async (tx) => {
+        await this.insertRows(tx, plan, snapshots);
+        tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
+      });
+    });
+  }
+
+  /** Volume and snapshots on disk, whole or not at all. */
+  async copyTrees(
+    what: {
+      readonly source: Source;
+      readonly target: OwnVolume;
+      readonly config: ConfigMap;
+      readonly snapshots: readonly StorageVolumeSnapshotRecord[];
+    },
+    undo: Undo,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { source, target } = what;
+    const to = this.mounts.usable(target.pool);
+    const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
+    const ref = refOf(target);
+    const [copy, content] = [specOf({ ...target, config: what.config }), await from(source.snapshot?.name)];
+    const order = { snapshots: what.snapshots.map(({ name }) => name), refresh: false, signal };
+    if ((await to.driver.transfers.replicate?.(to.spec, copy, content, order)) === true)
+      return undo.add('remove the volume', () => removeWithSnapshots(to, ref));
+    await to.driver.volumes.copy(to.spec, copy, content, signal);
+    undo.add('remove the volume', () => to.driver.volumes.delete(to.spec, ref));
+    for (const { name } of what.snapshots) await this.copySnapshot(to, target, name, await from(name), undo, signal);
+  }
+
+  async insertRows(
+    tx: Tx,
+    plan: Pick<Plan, 'target' | 'description' | 'config'> & { readonly createdAt?: string },
+    snapshots: readonly StorageVolumeSnapshotRecord[],
+  ): Promise<void> {
+    const { target, description, config } = plan;
+    if (getStoragePool(tx, this.mounts.memberId(tx), target.pool).status !== 'Created') throw notFound('Storage pool not found');
+    const createdAt = plan.createdAt ?? new Date().toISOString();
+    await insertStorageVolume(tx, { ...target, nodeId: this.mounts.memberId(tx), description, createdAt, config });
+    const { id: volumeId } = getStorageVolume(tx, target);
+    for (const snapshot of snapshots) await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
+  }
+
+  /**
+   * Makes the target what the source is: snapshots that it lacks or has otherwise are copied, those that the source has
+   * not are removed, then the content is replaced. What fails half-way leaves a volume that is complete, with some of
+   * the snapshots exchanged: the next refresh goes on from there.
+   */
+  private async refresh(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
+    const { target, excludeOlder } = plan;
+    const source = await this.current(plan.source);
+    const found = await this.store.read((view) => {
+      if (isUsedByRunning(view, target)) throw new Fault('internal', 'Cannot refresh custom volume used by running instances');
+      const volume = getStorageVolume(view, target);
+      refuseDependent(view, volume, 'A refresh is');
+      return { volume, has: listVolumeSnapshots(view, volume.id), wanted: listVolumeSnapshots(view, source.volume.id) };
+    });
+    if (found.volume.contentType !== source.volume.contentType) throw invalid('Source and target volumes have different content types');
+    if (found.volume.id === source.volume.id) throw invalid('A volume cannot be refreshed from itself');
+    if (target.contentType === 'iso') throw new Fault('internal', `Volume of content type ${quote('iso')} cannot be refreshed`);
+    const { missing, extra } = plan.withSnapshots
+      ? compareSnapshots(found.wanted, found.has, { excludeOlder, resolutionMs: 1 })
+      : { missing: [], extra: [] };
+    await this.store.read((view) => requireSnapshotsAllowed(view, target.project, missing.length));
+    await this.snapshots.prepareRefresh(caller, this.kind, found.volume, extra);
+    const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
+    const reconcileSize = (): Promise<void> => reconcileVolumeSize(this.store, this.mounts.usable(target.pool), target);
+    if (await this.replicate(caller, found.volume, missing, await from(source.snapshot?.name), signal)) return reconcileSize();
+    for (const snapshot of missing)
+      await this.addSnapshot(caller, { target, volumeId: found.volume.id, snapshot }, await from(snapshot.name), signal);
+    const { driver, spec } = this.mounts.usable(target.pool);
+    await this.notes.restore({ driver, spec }, target, async (undo) => {
+      undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
+      await driver.volumes.replace(spec, refOf(target), await from(source.snapshot?.name), signal);
+      await requireCountedSize(this.store, found.volume, driver.volumes.path(spec, refOf(target)));
+    });
+    await reconcileSize();
+  }
+
+  /** Refreshes content and snapshots in one step. @returns false when the driver cannot */
+  private async replicate(
+    caller: Caller,
+    target: StorageVolumeRecord,
+    missing: readonly StorageVolumeSnapshotRecord[],
+    source: CopySource,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { driver, spec } = this.mounts.usable(target.pool);
+    if (driver.transfers.replicate === undefined) return false;
+    const order = { snapshots: missing.map(({ name }) => name), refresh: true, signal };
+    let isDone = false;
+    await this.notes.restore({ driver, spec }, target, async (undo) => {
+      isDone = (await driver.transfers.replicate?.(spec, specOf(target), source, order)) === true;
+      if (!isDone) return;
+      undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
+      for (const snapshot of order.snapshots)
+        undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot }));
+      await requireCountedSize(this.store, target, driver.volumes.path(spec, refOf(target)));
+      await this.store.transaction(async (tx) => {
+        for (const snapshot of missing) {
+          await insertVolumeSnapshot(tx, { ...snapshot, volumeId: target.id });
+          tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
+        }
+      });
+    });
+    return isDone;
+  }
+
+  private async addSnapshot(
+    caller: Caller,
+    what: { readonly target: OwnVolume; readonly volumeId: number; readonly snapshot: StorageVolumeSnapshotRecord },
+    from: CopySource,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { target, volumeId, snapshot } = what;
+    const to = this.mounts.usable(target.pool);
+    await this.notes.snapshot(target, snapshot.name, async (undo) => {
+      await this.copySnapshot(to, target, snapshot.name, from, undo, signal);
+      await this.store.transaction(async (tx) => {
+        await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
+        tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
+      });
+    });
+  }
+
+  private async copySnapshot(
+    to: UsablePool,
+    target: OwnVolume,
+    name: string,
+    from: CopySource,
+    undo: Undo,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { driver, spec }: { driver: StorageDriver; spec: PoolSpec } = to;
+    await driver.snapshots.create(spec, { ...refOf(target), snapshot: name }, signal, from);
+    undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot: name }));
+  }
+
+  /** The volume may have been changed or renamed while this request waited for its turn. */
+  private async current({ volume, snapshot }: Source): Promise<Source> {
+    return this.store.read((view) => {
+      const found = getStorageVolume(view, volume);
+      const wanted = snapshot === undefined ? undefined : findVolumeSnapshot(view, found.id, snapshot.name);
+      if (snapshot !== undefined && wanted === undefined) throw notFound('Storage pool volume not found');
+      return { volume: found, snapshot: wanted };
+    });
+  }
+}
+
+/** Where the volume's content, or that of a snapshot, is copied from. */
+const sourcesOf =
+  (source: UsablePool, volume: StorageVolumeRecord, target: UsablePool) =>
+  (snapshot: string | undefined): Promise<CopySource> =>
+    copySource(source, snapshot === undefined ? refOf(volume) : { ...refOf(volume), snapshot }, target);

@@ -1,0 +1,89 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
+import type { StorageVolumePost } from '@incus/api/storage/storage-volume.js';
+import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { admitVolumeMove, getStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { demandInProject } from '../../access/authorizer.js';
+import { demandVolumeFiles } from '../../access/referenced-objects.js';
+import { StoreOf } from '../../store.port.js';
+import { checkFree, findVolume } from '../custom-volumes/custom-volumes.js';
+import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+import { type NamedVolume, volumeType } from '../core/volume-names.js';
+import type { OwnVolume } from '../custom-volumes/volume-notes.js';
+import { isUsedByRunning } from '../core/volume-users.js';
+import { validateChanges } from '@incus/api/values/stored-values.js';
+import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { refuseDependent, requireFitToDepend } from '../core/dependent-rules.js';
+
+export interface VolumeMovePlan {
+  readonly from: StorageVolumeRecord;
+  readonly to: OwnVolume;
+}
+
+/** Decides where a custom volume is moved, and whether that is allowed. */
+@Injectable()
+export class VolumeMovePlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+  ) {}
+
+  async plan(caller: Caller, named: NamedVolume, post: StorageVolumePost): Promise<VolumeMovePlan> {
+    const type = volumeType(named.type);
+    if (post.name === '') throw invalid('No name provided');
+    requireName(storageVolumeNameError, post.name);
+    if (type !== 'custom') throw invalid(`Renaming storage volumes of type ${quote(type)} is not allowed`);
+    const plan = await this.store.read((view) => this.planIn(view, caller, named, post));
+    this.mounts.usable(plan.to.pool);
+    return plan;
+  }
+
+  /** Repeats the checks on newer rows. @returns The current record of the volume. */
+  recheck(view: View, plan: VolumeMovePlan): StorageVolumeRecord {
+    const from = getStorageVolume(view, plan.from);
+    if (from.id !== plan.from.id) throw conflict('The volume was changed during the request; try again');
+    this.check(view, { ...plan, from });
+    return from;
+  }
+
+  private planIn(view: View, caller: Caller, named: NamedVolume, post: StorageVolumePost): VolumeMovePlan {
+    const nodeId = this.mounts.memberId(view);
+    const project = this.targetProject(view, caller, post.project ?? '');
+    const pool = (post.pool ?? '') === '' ? named.pool : (post.pool ?? '');
+    getStoragePool(view, nodeId, pool);
+    const from = findVolume(view, nodeId, caller.project, named);
+    if (project !== from.project) demandVolumeFiles(view, caller, caller.project, from.pool, from.name);
+    const to: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType: from.contentType };
+    if (project !== from.project) refuseDependent(view, from, 'Direct moves to a different project are');
+    if (ownerOfDependent(view, from) !== undefined) requireFitToDepend(view, nodeId, { ...from, pool });
+    this.check(view, { from, to });
+    return { from, to };
+  }
+
+  private targetProject(view: View, caller: Caller, wanted: string): string {
+    const current = effectiveProject(view, caller.project, 'storage.volumes');
+    if (wanted === '') return current;
+    demandInProject(caller, 'can_create_storage_volumes', wanted);
+    if (findProject(view, wanted) === undefined) throw notFound(`Failed to load project ${quote(wanted)}: Project not found`);
+    if (effectiveProject(view, wanted, 'storage.volumes') !== wanted)
+      throw invalid('Target project does not have features.storage.volumes enabled');
+    if (wanted === current) throw invalid('Project and target project are the same');
+    return wanted;
+  }
+
+  private check(view: View, { from, to }: VolumeMovePlan): void {
+    checkFree(view, to);
+    if (this.daemonVolumes.uses(from)) throw invalid('Volume is used by Incus itself and cannot be renamed');
+    if (isUsedByRunning(view, from)) throw invalid('Volume is still in use by running instances');
+    const { driver } = this.mounts.usable(to.pool);
+    validateChanges(from.config, from.config, (config) => driver.volumes.validate('custom', config, to.name, from.contentType));
+    admitVolumeMove(view, from, to);
+  }
+}

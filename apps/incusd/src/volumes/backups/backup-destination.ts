@@ -1,6 +1,0 @@
-/** Takes a backup that the server does not keep. It may look complete only after {@link finish}. */
-export interface BackupDestination {
-  /** Resolves when it can take more. */
-  write(chunk: Buffer, signal: AbortSignal): Promise<void>;
-  finish(signal: AbortSignal): Promise<void>;
-}

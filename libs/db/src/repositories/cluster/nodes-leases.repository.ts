@@ -1,0 +1,76 @@
+import { conflict } from '@incus/base/fault.js';
+import type { Tx, View } from '../../store/store.js';
+import { refuseWitness } from './witnesses.js';
+
+/**
+ * Instances on pools that members share, and those with copies, may be started by another member when theirs is lost, and never run
+ * twice meanwhile. Three rows see to that:
+ *
+ * 1. A member that has a *lease* runs such instances only for so long after it last knew the state of the cluster. One
+ *    without has promised nothing, and nobody takes anything from it.
+ * 2. A *fence* says that others are about to take instances from a member. Whoever reads this database after that knows
+ *    it, so a member that cannot have read it for longer than its lease runs none any more.
+ * 3. Taking an instance needs the fence. The member itself lifts it when it is back: what is its own then stays its own.
+ */
+export interface LeaseRecord {
+  readonly nodeId: number;
+  readonly leaseMs: number;
+}
+
+export interface FenceRecord {
+  readonly nodeId: number;
+  /** Of this fence: nobody lifts or uses a later one by mistake. */
+  readonly token: string;
+  readonly fencedAt: string;
+}
+
+interface FenceRow {
+  readonly node_id: number;
+  readonly token: string;
+  readonly fenced_at: string;
+}
+
+export const findLeaseMs = (view: View, nodeId: number): number | undefined =>
+  view.get<{ lease_ms: number }>('SELECT lease_ms FROM nodes_leases WHERE node_id = ?', nodeId)?.lease_ms;
+
+/** @param leaseMs Undefined: the member promises nothing any more. @throws Fault `conflict` while others go by the former one. */
+export function putLease(tx: Tx, nodeId: number, leaseMs: number | undefined): void {
+  if (findFence(tx, nodeId) !== undefined) throw conflict('The member is fenced');
+  tx.run('DELETE FROM nodes_leases WHERE node_id = ?', nodeId);
+  if (leaseMs !== undefined) tx.run('INSERT INTO nodes_leases (node_id, lease_ms) VALUES (?, ?)', nodeId, leaseMs);
+}
+
+export function findFence(view: View, nodeId: number): FenceRecord | undefined {
+  const row = view.get<FenceRow>('SELECT node_id, token, fenced_at FROM nodes_fences WHERE node_id = ?', nodeId);
+  return row === undefined ? undefined : { nodeId: row.node_id, token: row.token, fencedAt: row.fenced_at };
+}
+
+export const putFence = (tx: Tx, { nodeId, token, fencedAt }: FenceRecord): void =>
+  void tx.run('INSERT INTO nodes_fences (node_id, token, fenced_at) VALUES (?, ?, ?)', nodeId, token, fencedAt);
+
+export const liftFence = (tx: Tx, nodeId: number, token: string): void =>
+  void tx.run('DELETE FROM nodes_fences WHERE node_id = ? AND token = ?', nodeId, token);
+
+/**
+ * An instance and its volume become another member's, without anything being copied.
+ * @throws Fault `conflict` when its member has lifted the fence, or the instance is not on it any more.
+ */
+export function takeInstance(tx: Tx, fence: Pick<FenceRecord, 'nodeId' | 'token'>, instanceId: number, toNodeId: number): void {
+  if (findFence(tx, fence.nodeId)?.token !== fence.token) throw conflict('The member is back');
+  giveInstance(tx, fence.nodeId, instanceId, toNodeId);
+}
+
+/** As {@link takeInstance}, by its own member, in a pool that fences. */
+export function giveInstance(tx: Tx, fromNodeId: number, instanceId: number, toNodeId: number): void {
+  const volume = tx.get<{ id: number }>(
+    `SELECT v.id FROM storage_volumes v JOIN instances i ON i.project_id = v.project_id AND i.name = v.name AND i.node_id = v.node_id
+     WHERE i.id = ? AND i.node_id = ? AND v.type IN (0, 3)`,
+    instanceId,
+    fromNodeId,
+  );
+  if (volume === undefined) throw conflict('The instance is on another member');
+  refuseWitness(tx, toNodeId, 'instances');
+  tx.run('DELETE FROM instances_moves WHERE instance_id = ?', instanceId);
+  tx.run('UPDATE instances SET node_id = ? WHERE id = ?', toNodeId, instanceId);
+  tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', toNodeId, volume.id);
+}

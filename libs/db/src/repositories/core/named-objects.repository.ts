@@ -1,0 +1,60 @@
+import type { View } from '../../store/store.js';
+import { hasBucketTables } from '../storage/storage-bucket-rows.js';
+
+/** Something that permissions can be about, beside the server itself. */
+export interface NamedObject {
+  readonly type: string;
+  /** Empty for what belongs to the server. */
+  readonly project: string;
+  /** Custom volumes: `POOL/custom/NAME`. Buckets: `POOL/NAME`. */
+  readonly name: string;
+}
+
+/** Of each type in a project: its table, and the column that names it. */
+const IN_PROJECTS = [
+  ['image', 'images', 'fingerprint'],
+  ['image_alias', 'images_aliases', 'name'],
+  ['instance', 'instances', 'name'],
+  ['network', 'networks', 'name'],
+  ['network_acl', 'networks_acls', 'name'],
+  ['network_zone', 'networks_zones', 'name'],
+  ['profile', 'profiles', 'name'],
+] as const;
+
+const OF_SERVER = [
+  ['certificate', 'certificates', 'fingerprint'],
+  ['network_integration', 'networks_integrations', 'name'],
+  ['storage_pool', 'storage_pools', 'name'],
+] as const;
+
+/** Type of custom volumes, as Incus has it. */
+const CUSTOM = 2;
+
+export const NAMED_TABLES: ReadonlySet<string> = new Set([
+  'projects',
+  'storage_buckets',
+  'storage_volumes',
+  ...[...IN_PROJECTS, ...OF_SERVER].map(([, table]) => table),
+]);
+
+const SELECT = [
+  `SELECT 'project' AS type, name AS project, name FROM projects`,
+  ...OF_SERVER.map(([type, table, name]) => `SELECT '${type}', '', ${name} FROM ${table}`),
+  ...IN_PROJECTS.map(([type, table, name]) => `SELECT '${type}', p.name, o.${name} FROM ${table} o JOIN projects p ON p.id = o.project_id`),
+  // Members may each have a volume of that name.
+  `SELECT DISTINCT 'storage_volume', p.name, s.name || '/custom/' || v.name FROM storage_volumes v
+   JOIN projects p ON p.id = v.project_id JOIN storage_pools s ON s.id = v.storage_pool_id WHERE v.type = ${CUSTOM}`,
+].join(' UNION ALL ');
+
+const BUCKETS = `SELECT DISTINCT 'storage_bucket', p.name, s.name || '/' || b.name FROM storage_buckets b
+  JOIN projects p ON p.id = b.project_id JOIN storage_pools s ON s.id = b.storage_pool_id`;
+
+const selectIn = (view: View): string => (hasBucketTables(view) ? `${SELECT} UNION ALL ${BUCKETS}` : SELECT);
+
+export const listNamedObjects = (view: View): NamedObject[] => view.all<NamedObject>(selectIn(view));
+
+const ADDRESS_SETS = `SELECT 'network_address_set', p.name, o.name FROM networks_address_sets o JOIN projects p ON p.id = o.project_id`;
+
+/** Also knows address sets. @param project Empty: in every project. */
+export const listObjectsOfType = (view: View, type: string, project: string): NamedObject[] =>
+  view.all<NamedObject>(`SELECT * FROM (${selectIn(view)} UNION ALL ${ADDRESS_SETS}) WHERE type = ? AND ? IN ('', project)`, type, project);

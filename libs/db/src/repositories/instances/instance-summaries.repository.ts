@@ -1,0 +1,55 @@
+import type { View } from '../../store/store.js';
+import { type InstanceTypeName, instanceTypeOf } from './instances.repository.js';
+
+/** An instance without its configuration, devices and profiles. */
+export interface InstanceSummaryRecord {
+  readonly id: number;
+  readonly nodeId: number;
+  readonly project: string;
+  readonly name: string;
+  readonly type: InstanceTypeName;
+  readonly location: string;
+  readonly description: string;
+  /** `image.description`, or else `image.os` and `image.release`. */
+  readonly image: string;
+  readonly ephemeral: boolean;
+  readonly createdAt: string;
+}
+
+type Columns = readonly [number, number, string, string, number, string, string, string, number, string];
+
+const own = (key: string): string => `(SELECT value FROM instances_config WHERE instance_id = i.id AND key = '${key}')`;
+const IMAGE = `coalesce(${own('image.description')}, trim(coalesce(${own('image.os')}, '') || ' ' || coalesce(${own('image.release')}, '')))`;
+
+/**
+ * In the order of lists: by project, then by name. All rows come as one JSON text, as in `instance-rows.ts`.
+ * @param project Undefined: of all projects. @param names Undefined: all.
+ */
+export function listInstanceSummaries(view: View, project: string | undefined, names?: readonly string[]): InstanceSummaryRecord[] {
+  const ofProject = project === undefined ? '1' : 'pr.name = ?';
+  const ofNames = names === undefined ? '1' : 'i.name IN (SELECT value FROM json_each(?))';
+  const found = view.get<{ json: string }>(
+    `SELECT json_group_array(json_array(id, node_id, project, name, type, location, description, image, ephemeral, creation_date)) AS json
+     FROM (SELECT i.id, i.node_id, pr.name AS project, i.name, i.type, n.name AS location, i.description, ${IMAGE} AS image, i.ephemeral,
+       i.creation_date FROM instances i JOIN projects pr ON pr.id = i.project_id JOIN nodes n ON n.id = i.node_id
+       WHERE ${ofProject} AND ${ofNames} ORDER BY pr.name, i.name)`,
+    ...(project === undefined ? [] : [project]),
+    ...(names === undefined ? [] : [JSON.stringify(names)]),
+  );
+  return (JSON.parse(found?.json ?? '[]') as Columns[]).map((columns) => ({
+    id: columns[0],
+    nodeId: columns[1],
+    project: columns[2],
+    name: columns[3],
+    type: instanceTypeOf(columns[4]),
+    location: columns[5],
+    description: columns[6],
+    image: columns[7],
+    ephemeral: columns[8] === 1,
+    createdAt: columns[9],
+  }));
+}
+
+/** The id and creation time of every instance. */
+export const listInstanceIdentities = (view: View): { readonly id: number; readonly createdAt: string }[] =>
+  view.all('SELECT id, creation_date AS createdAt FROM instances');

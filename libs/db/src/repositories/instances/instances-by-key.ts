@@ -1,0 +1,37 @@
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { View } from '../../store/store.js';
+
+export interface InstanceWithKeys {
+  readonly project: string;
+  readonly name: string;
+  readonly location: string;
+  /** The keys that were asked for, with the profiles applied. Empty for a key that is not set. */
+  readonly config: ConfigMap;
+}
+
+/** Takes the key twice. */
+const EXPANDED = `COALESCE((SELECT value FROM instances_config WHERE instance_id = i.id AND key = ?),
+  (SELECT c.value FROM instances_profiles u JOIN profiles_config c ON c.profile_id = u.profile_id
+   WHERE u.instance_id = i.id AND c.key = ? ORDER BY u.apply_order DESC LIMIT 1), '')`;
+
+/**
+ * The instances that have the first of `keys`, of their own or from a profile. The result does not depend on other keys, so a
+ * transaction that reads it conflicts with few others.
+ * @param only Limits it to one project, and one value of the first key.
+ */
+export function instancesWithKey(
+  view: View,
+  keys: readonly [string, ...string[]],
+  only?: { readonly project: string; readonly value: string },
+): InstanceWithKeys[] {
+  const rows = view.all<Omit<InstanceWithKeys, 'config'> & { readonly config: string }>(
+    `SELECT p.name AS project, i.name, n.name AS location, json_object(${keys.map(() => `?, ${EXPANDED}`).join(', ')}) AS config
+     FROM instances i JOIN projects p ON p.id = i.project_id JOIN nodes n ON n.id = i.node_id
+     WHERE ${EXPANDED} ${only === undefined ? "<> ''" : '= ? AND p.name = ?'} ORDER BY p.name, i.name`,
+    ...keys.flatMap((key) => [key, key, key]),
+    keys[0],
+    keys[0],
+    ...(only === undefined ? [] : [only.value, only.project]),
+  );
+  return rows.map((row) => ({ ...row, config: JSON.parse(row.config) as ConfigMap }));
+}

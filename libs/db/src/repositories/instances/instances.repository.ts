@@ -1,0 +1,336 @@
+import { conflict, notFound } from '@incus/base/fault.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { withoutEmptyOptions } from '@incus/api/devices/devices.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { admitInstance } from '../admission/admission.js';
+import type { JudgedInstance } from '../admission/judged.js';
+import { instances } from '../../entities/all.js';
+import type { Tx, View } from '../../store/store.js';
+import { configJson, devicesJson, parseConfig, parseDevices, replaceConfig, replaceDevices } from '../core/config-rows.js';
+import { type InstanceRow, instanceRows, NO_DEVICES } from './instance-rows.js';
+import { expand, hasKeys, layered } from './instance-expansion.js';
+
+export { expand } from './instance-expansion.js';
+
+/** Numbers of instance types in the `type` column, as Incus has them. */
+const TYPES = ['container', 'virtual-machine'] as const;
+export type InstanceTypeName = (typeof TYPES)[number];
+export const instanceTypeOf = (column: number): InstanceTypeName => TYPES[column] ?? 'container';
+
+export interface InstanceRecord {
+  readonly id: number;
+  readonly project: string;
+  readonly name: string;
+  readonly type: InstanceTypeName;
+  /** Member that owns it. */
+  readonly nodeId: number;
+  readonly location: string;
+  /** Number of the architecture, as in the `architecture` column. */
+  readonly architecture: number;
+  readonly ephemeral: boolean;
+  readonly stateful: boolean;
+  readonly description: string;
+  readonly createdAt: string;
+  /** Undefined: never started. */
+  readonly lastUsedAt: string | undefined;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+  /** In the order they apply. */
+  readonly profiles: readonly string[];
+  /** The same with what they hold, as the ETag covers it. */
+  readonly profileContents: readonly ProfileParts[];
+  /** Own config over that of the profiles, later profiles over earlier. */
+  readonly expandedConfig: ConfigMap;
+  readonly expandedDevices: DevicesMap;
+}
+
+const SELECT = `SELECT i.id, pr.name AS project, i.name, i.type, i.node_id AS nodeId, n.name AS location, i.architecture, i.ephemeral, i.stateful,
+  i.description, i.creation_date AS createdAt, i.last_use_date AS lastUsedAt,
+  ${configJson('instances_config', 'instance_id', 'i.id')} AS config,
+  ${devicesJson('instances', 'instance_id', 'instance_device_id', 'i.id')} AS devices,
+  (SELECT json_group_array(profile_id) FROM (SELECT profile_id FROM instances_profiles WHERE instance_id = i.id ORDER BY apply_order)) AS profiles
+  FROM instances i JOIN projects pr ON pr.id = i.project_id JOIN nodes n ON n.id = i.node_id`;
+
+/** A profile as far as the instances that use it depend on it. */
+export interface ProfileParts {
+  readonly name: string;
+  readonly project: string;
+  readonly description: string;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
+
+/** Profiles are read once per list, not once per instance: a thousand instances usually share a handful. */
+function profilesById(view: View): (id: number) => ProfileParts {
+  const known = new Map<number, ProfileParts>();
+  return (id) => {
+    const seen = known.get(id);
+    if (seen !== undefined) return seen;
+    const row = view.get<{ name: string; project: string; description: string; config: string; devices: string }>(
+      `SELECT p.name, p.description, (SELECT name FROM projects WHERE id = p.project_id) AS project, ${configJson('profiles_config', 'profile_id', 'p.id')} AS config,
+       ${devicesJson('profiles', 'profile_id', 'profile_device_id', 'p.id')} AS devices FROM profiles p WHERE p.id = ?`,
+      id,
+    );
+    if (row === undefined) throw notFound('Profile not found');
+    const parts = { ...row, config: parseConfig(row.config), devices: parseDevices(row.devices) };
+    known.set(id, parts);
+    return parts;
+  };
+}
+
+function record(row: InstanceRow, profileOf: (id: number) => ProfileParts): InstanceRecord {
+  const profiles = row.profiles.map(profileOf);
+  const own = { config: parseConfig(row.config), devices: parseDevices(row.devices) };
+  const expanded = expand(own, profiles);
+  return {
+    id: row.id,
+    project: row.project,
+    name: row.name,
+    type: instanceTypeOf(row.type),
+    nodeId: row.nodeId,
+    location: row.location,
+    architecture: row.architecture,
+    ephemeral: row.ephemeral === 1,
+    stateful: row.stateful === 1,
+    description: row.description,
+    createdAt: row.createdAt,
+    lastUsedAt: row.lastUsedAt ?? undefined,
+    ...own,
+    profiles: profiles.map((profile) => profile.name),
+    profileContents: profiles,
+    expandedConfig: expanded.config,
+    expandedDevices: expanded.devices,
+  };
+}
+
+/** @param project Undefined: of all projects. */
+export const listInstances = (view: View, project: string | undefined): InstanceRecord[] => records(view, rowsOf(view, project));
+
+const rowsOf = (view: View, project: string | undefined): InstanceRow[] =>
+  project === undefined ? instanceRows(view, '1') : instanceRows(view, 'pr.name = ?', project);
+
+function records(view: View, rows: readonly InstanceRow[]): InstanceRecord[] {
+  const profileOf = profilesById(view);
+  return rows.map((row) => record(row, profileOf));
+}
+
+/** An instance for lists that show it as it is: its maps as JSON text, keys sorted. */
+export interface InstanceText {
+  readonly row: InstanceRow;
+  readonly type: InstanceTypeName;
+  readonly devices: string;
+  /** Text of an array of names. */
+  readonly profiles: string;
+  readonly expandedConfig: string;
+  readonly expandedDevices: string;
+}
+
+/** As {@link listInstances}, several times as fast: what instances hold is passed on without being read. */
+export function listInstanceTexts(view: View, project: string | undefined): InstanceText[] {
+  const profileOf = profilesById(view);
+  const layers = new Map<string, ProfileLayer>();
+  return rowsOf(view, project).map((row) => {
+    const key = row.profiles.join();
+    let layer = layers.get(key);
+    if (layer === undefined) layers.set(key, (layer = profileLayer(row.profiles.map(profileOf))));
+    return text(row, layer);
+  });
+}
+
+/** What a list of profiles adds to the instances that use it, in both forms. */
+interface ProfileLayer {
+  readonly names: string;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+  readonly devicesText: string;
+}
+
+function profileLayer(profiles: readonly ProfileParts[]): ProfileLayer {
+  const { config, devices } = expand({ config: {}, devices: {} }, profiles);
+  return { names: JSON.stringify(profiles.map((profile) => profile.name)), config, devices, devicesText: JSON.stringify(devices) };
+}
+
+function text(row: InstanceRow, layer: ProfileLayer): InstanceText {
+  const hasDevices = row.devices !== NO_DEVICES;
+  const devices = hasDevices ? parseDevices(row.devices) : {};
+  return {
+    row,
+    type: instanceTypeOf(row.type),
+    devices: hasDevices ? JSON.stringify(devices) : row.devices,
+    profiles: layer.names,
+    expandedConfig: hasKeys(layer.config) ? JSON.stringify(layered([layer.config, parseConfig(row.config)])) : row.config,
+    expandedDevices: hasDevices ? JSON.stringify(layered([layer.devices, devices])) : layer.devicesText,
+  };
+}
+
+/** Names only, for lists that need no more. */
+export const listInstanceNames = (view: View, project: string | undefined): { project: string; name: string }[] =>
+  view.all<{ project: string; name: string }>(
+    `SELECT pr.name AS project, i.name FROM instances i JOIN projects pr ON pr.id = i.project_id ${project === undefined ? '' : 'WHERE pr.name = ?'} ORDER BY pr.name, i.name`,
+    ...(project === undefined ? [] : [project]),
+  );
+
+export const listInstancesOfMember = (view: View, nodeId: number): InstanceRecord[] =>
+  records(view, instanceRows(view, 'i.node_id = ?', nodeId));
+
+export function findInstance(view: View, project: string, name: string): InstanceRecord | undefined {
+  return found(view, `${SELECT} WHERE i.project_id = (SELECT id FROM projects WHERE name = ?) AND i.name = ?`, project, name);
+}
+
+/** @throws Fault `not-found` */
+export function getInstance(view: View, project: string, name: string): InstanceRecord {
+  const instance = findInstance(view, project, name);
+  if (instance === undefined) throw notFound(`Failed to fetch instance ${quote(name)} in project ${quote(project)}: Instance not found`);
+  return instance;
+}
+
+export function findInstanceById(view: View, id: number): InstanceRecord | undefined {
+  return found(view, `${SELECT} WHERE i.id = ?`, id);
+}
+
+function found(view: View, sql: string, ...params: readonly (string | number)[]): InstanceRecord | undefined {
+  const row = view.get<Omit<InstanceRow, 'profiles'> & { readonly profiles: string }>(sql, ...params);
+  return row === undefined ? undefined : record({ ...row, profiles: JSON.parse(row.profiles) as number[] }, profilesById(view));
+}
+
+export interface NewInstance {
+  readonly project: { readonly id: number; readonly name: string };
+  /** Where its profiles live: `default` unless the project has its own. */
+  readonly profileProject: string;
+  readonly nodeId: number;
+  readonly name: string;
+  readonly type: InstanceTypeName;
+  readonly architecture: number;
+  readonly ephemeral: boolean;
+  readonly description: string;
+  readonly createdAt: string;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+  readonly profiles: readonly string[];
+}
+
+/** @returns The new key. @throws Fault `conflict` when the name is taken, `not-found` for a profile that does not exist, `invalid` when the project may not have it. */
+export async function insertInstance(tx: Tx, instance: NewInstance): Promise<number> {
+  if (findInstance(tx, instance.project.name, instance.name) !== undefined) throw conflict(`Instance "${instance.name}" already exists`);
+  const { name, type, nodeId } = instance;
+  const after = { project: instance.project.name, name, type, nodeId, ...layersOf(tx, instance.profileProject, instance) };
+  admitInstance(tx, { before: undefined, after });
+  const id = tx.nextId('instances');
+  tx.run(
+    `INSERT INTO instances (id, node_id, name, architecture, type, ephemeral, creation_date, stateful, description, project_id)
+     VALUES (?, ?, ?, ?, ?, ?, ?, 0, ?, ?)`,
+    id,
+    instance.nodeId,
+    instance.name,
+    instance.architecture,
+    TYPES.indexOf(instance.type),
+    instance.ephemeral ? 1 : 0,
+    instance.createdAt,
+    instance.description,
+    instance.project.id,
+  );
+  writeInstanceParts(tx, id, instance.profileProject, instance);
+  return id;
+}
+
+export interface InstanceContent {
+  readonly architecture: number;
+  readonly ephemeral: boolean;
+  readonly description: string;
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+  readonly profiles: readonly string[];
+}
+
+/** @throws Fault `not-found`, or `invalid` when its project may not have it like that. */
+export async function updateInstance(tx: Tx, id: number, profileProject: string, content: InstanceContent): Promise<void> {
+  const before = findInstanceById(tx, id);
+  if (before === undefined) throw notFound('Instance not found');
+  admitInstance(tx, { before, after: { ...before, ...layersOf(tx, profileProject, content) } });
+  await tx.manager.update(
+    instances,
+    { id },
+    { architecture: content.architecture, ephemeral: content.ephemeral ? 1 : 0, description: content.description },
+  );
+  writeInstanceParts(tx, id, profileProject, content);
+}
+
+/** Its own configuration and devices, and both with the profiles as they are now. @throws Fault `not-found` for a profile */
+export function layersOf(
+  view: View,
+  profileProject: string,
+  { config, devices, profiles }: Pick<InstanceContent, 'config' | 'devices' | 'profiles'>,
+): Pick<JudgedInstance, 'config' | 'devices' | 'expandedConfig' | 'expandedDevices'> {
+  // Empty values are not stored, so they override nothing.
+  const own = {
+    config: Object.fromEntries(Object.entries(config).filter(([, value]) => value !== '')),
+    devices: withoutEmptyOptions(devices),
+  };
+  const expanded = expand(own, profiles.map((name) => profileId(view, profileProject, name)).map(profilesById(view)));
+  return { ...own, expandedConfig: expanded.config, expandedDevices: expanded.devices };
+}
+
+/** Sets single keys of the instance's own config; an empty value removes one. @throws Fault `not-found` */
+export function patchInstanceConfig(tx: Tx, id: number, changes: Readonly<Record<string, string>>): void {
+  for (const [key, value] of Object.entries(changes)) {
+    if (value === '') tx.run('DELETE FROM instances_config WHERE instance_id = ? AND key = ?', id, key);
+    else if (tx.run('UPDATE instances_config SET value = ? WHERE instance_id = ? AND key = ?', value, id, key).changes === 0) {
+      if (tx.get('SELECT id FROM instances WHERE id = ?', id) === undefined) throw notFound('Instance not found');
+      tx.run(
+        'INSERT INTO instances_config (id, instance_id, key, value) VALUES (?, ?, ?, ?)',
+        tx.nextId('instances_config'),
+        id,
+        key,
+        value,
+      );
+    }
+  }
+}
+
+export async function renameInstance(tx: Tx, id: number, name: string): Promise<void> {
+  await tx.manager.update(instances, { id }, { name });
+}
+
+/** Whether there is what it had in memory when it was stopped. */
+export async function setInstanceStateful(tx: Tx, id: number, isStateful: boolean): Promise<void> {
+  await tx.manager.update(instances, { id }, { stateful: isStateful ? 1 : 0 });
+}
+
+export async function touchInstance(tx: Tx, id: number, usedAt: string): Promise<void> {
+  await tx.manager.update(instances, { id }, { last_use_date: usedAt });
+}
+
+export async function deleteInstance(tx: Tx, id: number): Promise<void> {
+  tx.run('DELETE FROM instances WHERE id = ?', id);
+}
+
+function writeInstanceParts(
+  tx: Tx,
+  id: number,
+  profileProject: string,
+  parts: Pick<InstanceContent, 'config' | 'devices' | 'profiles'>,
+): void {
+  replaceConfig(tx, { table: 'instances_config', owner: 'instance_id', id }, parts.config);
+  replaceDevices(tx, { prefix: 'instances', owner: 'instance_id', deviceColumn: 'instance_device_id', id }, parts.devices);
+  const wanted = parts.profiles.map((name) => profileId(tx, profileProject, name));
+  const current = tx.all<{ profile_id: number }>(
+    'SELECT profile_id FROM instances_profiles WHERE instance_id = ? ORDER BY apply_order',
+    id,
+  );
+  if (wanted.length === current.length && wanted.every((profile, index) => profile === current[index]?.profile_id)) return;
+  tx.run('DELETE FROM instances_profiles WHERE instance_id = ?', id);
+  for (const [order, profile] of wanted.entries()) {
+    const row = tx.nextId('instances_profiles');
+    tx.run('INSERT INTO instances_profiles (id, instance_id, profile_id, apply_order) VALUES (?, ?, ?, ?)', row, id, profile, order + 1);
+  }
+}
+
+function profileId(view: View, project: string, name: string): number {
+  const row = view.get<{ id: number }>(
+    'SELECT p.id FROM profiles p JOIN projects pr ON pr.id = p.project_id WHERE pr.name = ? AND p.name = ?',
+    project,
+    name,
+  );
+  if (row === undefined) throw notFound(`Profile not found: ${name}`);
+  return row.id;
+}

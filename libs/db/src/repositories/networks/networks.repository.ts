@@ -1,0 +1,277 @@
+import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import { invariant } from '@incus/base/invariant.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { findNetworkTypeFacts, MEMBER_NETWORK_KEYS, networkTypeOfCode } from '@incus/api/networks/network-types.js';
+import { networks, networksNodes } from '../../entities/all.js';
+import type { Tx, View } from '../../store/store.js';
+import { memberConfigJson, parseConfig, replaceMemberConfig } from '../core/config-rows.js';
+import { refuseWitness } from '../cluster/witnesses.js';
+
+/** Numbers of states, of a network as a whole and of its part on one member. */
+const STATES = ['pending', 'created', 'errored'] as const;
+export type NetworkDbState = (typeof STATES)[number];
+
+/** The name of the type with this number in the `type` column. */
+export const networkTypeOf = (code: number): string => networkTypeOfCode(code).name;
+
+/** A managed network as one member sees it. */
+export interface NetworkRecord {
+  readonly id: number;
+  readonly project: string;
+  readonly name: string;
+  readonly description: string;
+  readonly type: string;
+  readonly state: NetworkDbState;
+  /** Of the whole network, with the member's own keys. */
+  readonly config: ConfigMap;
+  readonly members: readonly { readonly name: string; readonly state: NetworkDbState }[];
+}
+
+interface Row {
+  readonly id: number;
+  readonly project: string;
+  readonly name: string;
+  readonly description: string;
+  readonly type: number;
+  readonly state: number;
+  readonly config: string;
+  readonly members: string;
+}
+
+/** The first parameter is the member's name. */
+const SELECT = `SELECT n.id, pr.name AS project, n.name, n.description, n.type, n.state,
+  ${memberConfigJson('networks_config', 'network_id', 'n.id', '?')} AS config,
+  (SELECT json_group_array(json_object('name', name, 'state', state)) FROM (SELECT m.name, nn.state FROM networks_nodes nn
+     JOIN nodes m ON m.id = nn.node_id WHERE nn.network_id = n.id ORDER BY m.id)) AS members
+  FROM networks n JOIN projects pr ON pr.id = n.project_id`;
+
+const record = (row: Row): NetworkRecord => ({
+  id: row.id,
+  project: row.project,
+  name: row.name,
+  description: row.description,
+  type: networkTypeOf(row.type),
+  state: stateOf(row.state),
+  config: parseConfig(row.config),
+  members: (JSON.parse(row.members) as { name: string; state: number }[]).map(({ name, state }) => ({ name, state: stateOf(state) })),
+});
+
+const stateOf = (code: number): NetworkDbState => STATES[code] ?? 'errored';
+
+/**
+ * @param member Whose own keys the records carry.
+ * @param project Undefined: of all projects.
+ */
+export const listNetworks = (view: View, member: string, project: string | undefined): NetworkRecord[] =>
+  (project === undefined
+    ? view.all<Row>(`${SELECT} ORDER BY pr.name, n.name`, member)
+    : view.all<Row>(`${SELECT} WHERE pr.name = ? ORDER BY n.name`, member, project)
+  ).map(record);
+
+export function findNetwork(view: View, member: string, project: string, name: string): NetworkRecord | undefined {
+  const row = view.get<Row>(`${SELECT} WHERE pr.name = ? AND n.name = ?`, member, project, name);
+  return row === undefined ? undefined : record(row);
+}
+
+/** @throws Fault `not-found` */
+export function getNetwork(view: View, member: string, project: string, name: string): NetworkRecord {
+  const network = findNetwork(view, member, project, name);
+  if (network === undefined) throw notFound('Network not found');
+  return network;
+}
+
+export const findNetworkById = (view: View, member: string, id: number): NetworkRecord | undefined => {
+  const row = view.get<Row>(`${SELECT} WHERE n.id = ?`, member, id);
+  return row === undefined ? undefined : record(row);
+};
+
+/** Subnets of all networks, in CIDR form, of whatever member they are up on. */
+export const networkSubnets = (view: View): string[] =>
+  view
+    .all<{ value: string }>(`SELECT DISTINCT value FROM networks_config WHERE key IN ('ipv4.address', 'ipv6.address') AND value LIKE '%/%'`)
+    .map((row) => row.value);
+
+/** @throws Fault `invalid` when a project has as many networks of its own as `limits.networks` allows */
+function requireRoomForNetwork(view: View, projectId: number): void {
+  const row = view.get<{ most: string; count: number }>(
+    `SELECT c.value AS most, (SELECT COUNT(*) FROM networks WHERE project_id = p.id) AS count
+     FROM projects p JOIN projects_config c ON c.project_id = p.id AND c.key = 'limits.networks' WHERE p.id = ? AND p.name <> 'default'`,
+    projectId,
+  );
+  if (row !== undefined && row.count >= Number(row.most)) throw invalid('Networks limit has been reached for project');
+}
+
+export interface NewNetwork {
+  readonly projectId: number;
+  readonly name: string;
+  readonly description: string;
+  readonly type: string;
+  readonly config: ConfigMap;
+}
+
+/** Inserts a network that is known everywhere and still to be made on the member. @returns its key. */
+export async function insertNetwork(tx: Tx, member: string, network: NewNetwork): Promise<number> {
+  const facts = findNetworkTypeFacts(network.type);
+  invariant(facts !== undefined, 'a new network has a known type');
+  requireRoomForNetwork(tx, network.projectId);
+  const id = tx.nextId('networks');
+  await tx.manager.insert(networks, {
+    id,
+    project_id: network.projectId,
+    name: network.name,
+    description: network.description,
+    type: facts.code,
+    state: STATES.indexOf('created'),
+  });
+  const memberId = memberIdOf(tx, member);
+  refuseWitness(tx, memberId, 'networks');
+  await tx.manager.insert(networksNodes, {
+    id: tx.nextId('networks_nodes'),
+    network_id: id,
+    node_id: memberId,
+    state: STATES.indexOf('pending'),
+  });
+  writeConfig(tx, id, memberId, network.config);
+  return id;
+}
+
+/**
+ * The contract's first step for a network of several members: what one of them is to have.
+ * @returns Whether it is the first. @throws Fault `conflict` when the member has it already.
+ */
+export async function defineNetwork(tx: Tx, member: string, project: string, network: NewNetwork): Promise<boolean> {
+  const known = findNetwork(tx, member, project, network.name);
+  if (known?.members.some((one) => one.name === member) === true)
+    throw conflict(`Network ${quote(network.name)} is already defined on member ${quote(member)}`);
+  if (known === undefined) {
+    const id = await insertNetwork(tx, member, network);
+    await setNetworkState(tx, id, 'pending');
+    return true;
+  }
+  addNetworkMember(tx, member, known.id, { ...known.config, ...network.config });
+  return false;
+}
+
+/** The member is to have the network, and has nothing of it yet. @param config What all share, and its own values. */
+export function addNetworkMember(tx: Tx, member: string, id: number, config: ConfigMap): void {
+  const memberId = memberIdOf(tx, member);
+  refuseWitness(tx, memberId, 'networks');
+  tx.run(
+    'INSERT INTO networks_nodes (id, network_id, node_id, state) VALUES (?, ?, ?, ?)',
+    tx.nextId('networks_nodes'),
+    id,
+    memberId,
+    STATES.indexOf('pending'),
+  );
+  writeConfig(tx, id, memberId, config);
+}
+
+/** Notes how far a network has come as a whole. */
+export async function setNetworkState(tx: Tx, id: number, state: NetworkDbState): Promise<void> {
+  await tx.manager.update(networks, { id }, { state: STATES.indexOf(state) });
+}
+
+/** A new member's share of every network: wanted, and made by the member itself. @param keys Its own values of member-specific keys. */
+export function joinNetworks(
+  tx: Tx,
+  nodeId: number,
+  keys: readonly { readonly name: string; readonly key: string; readonly value: string }[],
+): void {
+  refuseWitness(tx, nodeId, 'networks');
+  for (const network of tx.all<{ id: number; name: string }>('SELECT id, name FROM networks ORDER BY id')) {
+    tx.run(
+      'INSERT INTO networks_nodes (id, network_id, node_id, state) VALUES (?, ?, ?, ?)',
+      tx.nextId('networks_nodes'),
+      network.id,
+      nodeId,
+      STATES.indexOf('pending'),
+    );
+    for (const { key, value } of keys.filter((one) => one.name === network.name && one.value !== '' && MEMBER_NETWORK_KEYS.has(one.key)))
+      tx.run('INSERT INTO networks_config (network_id, node_id, key, value) VALUES (?, ?, ?, ?)', network.id, nodeId, key, value);
+  }
+}
+
+export async function updateNetwork(
+  tx: Tx,
+  member: string,
+  id: number,
+  content: { readonly description: string; readonly config: ConfigMap },
+): Promise<void> {
+  await tx.manager.update(networks, { id }, { description: content.description });
+  writeConfig(tx, id, memberIdOf(tx, member), content.config);
+}
+
+/** Notes how far a network's part on one member has come. */
+export async function setNetworkMemberState(tx: Tx, member: string, id: number, state: NetworkDbState): Promise<void> {
+  await tx.manager.update(networksNodes, { network_id: id, node_id: memberIdOf(tx, member) }, { state: STATES.indexOf(state) });
+}
+
+export async function renameNetwork(tx: Tx, id: number, name: string): Promise<void> {
+  await tx.manager.update(networks, { id }, { name });
+}
+
+export async function deleteNetwork(tx: Tx, id: number): Promise<void> {
+  await tx.manager.delete(networks, { id });
+}
+
+function writeConfig(tx: Tx, id: number, memberId: number, config: ConfigMap): void {
+  replaceMemberConfig(tx, { table: 'networks_config', owner: 'network_id', id, memberId, memberKeys: MEMBER_NETWORK_KEYS }, config);
+}
+
+function memberIdOf(view: View, name: string): number {
+  const row = view.get<{ id: number }>('SELECT id FROM nodes WHERE name = ?', name);
+  invariant(row !== undefined, 'a member is in its own database');
+  return row.id;
+}
+
+/** The part of a NIC device that says what it is connected to. */
+export interface NicUser {
+  readonly kind: 'profile' | 'instance';
+  readonly project: string;
+  /** Of the profile or instance. */
+  readonly name: string;
+  readonly network: string;
+  readonly parent: string;
+  readonly vlan: string;
+  /** Comma list of ACLs. */
+  readonly acls: string;
+}
+
+const nicKeys = (table: string, owner: string): string =>
+  Object.entries({ network: 'network', parent: 'parent', vlan: 'vlan', acls: 'security.acls' })
+    .map(([column, key]) => `IFNULL((SELECT value FROM ${table} WHERE ${owner} = d.id AND key = '${key}'), '') AS ${column}`)
+    .join(', ');
+
+/** Code of `nic` in the devices' `type` column. */
+export const NIC = 1;
+
+/**
+ * Every NIC of every profile and instance, an instance's inherited ones included: its own device hides a profile's of
+ * the same name, a later profile's hides an earlier one's. Profiles come first.
+ */
+export const listNicUsers = (view: View): NicUser[] => nicUsers(view, () => '');
+
+/** Those of {@link listNicUsers} with ACLs. */
+export const listNicsWithAcls = (view: View): NicUser[] =>
+  nicUsers(view, (table, owner) => `AND d.id IN (SELECT ${owner} FROM ${table} WHERE key = 'security.acls' AND value <> '')`);
+
+/** @param condition On the device `d`, whose options are in a table. */
+const nicUsers = (view: View, condition: (table: string, owner: string) => string): NicUser[] =>
+  view.all<NicUser>(
+    `SELECT 'profile' AS kind, pr.name AS project, p.name AS name, ${nicKeys('profiles_devices_config', 'profile_device_id')}
+       FROM profiles p JOIN projects pr ON pr.id = p.project_id JOIN profiles_devices d ON d.profile_id = p.id AND d.type = ${NIC}
+       ${condition('profiles_devices_config', 'profile_device_id')}
+     UNION ALL
+     SELECT 'instance' AS kind, pr.name AS project, i.name AS name, ${nicKeys('instances_devices_config', 'instance_device_id')}
+       FROM instances i JOIN projects pr ON pr.id = i.project_id JOIN instances_devices d ON d.instance_id = i.id AND d.type = ${NIC}
+       ${condition('instances_devices_config', 'instance_device_id')}
+     UNION ALL
+     SELECT 'instance' AS kind, pr.name AS project, i.name AS name, ${nicKeys('profiles_devices_config', 'profile_device_id')}
+       FROM instances i JOIN projects pr ON pr.id = i.project_id JOIN instances_profiles u ON u.instance_id = i.id
+       JOIN profiles_devices d ON d.profile_id = u.profile_id AND d.type = ${NIC} ${condition('profiles_devices_config', 'profile_device_id')}
+       WHERE NOT EXISTS (SELECT 1 FROM instances_devices o WHERE o.instance_id = i.id AND o.name = d.name)
+         AND NOT EXISTS (SELECT 1 FROM instances_profiles later JOIN profiles_devices o ON o.profile_id = later.profile_id AND o.name = d.name
+           WHERE later.instance_id = i.id AND later.apply_order > u.apply_order)
+     ORDER BY kind DESC, project, name`,
+  );

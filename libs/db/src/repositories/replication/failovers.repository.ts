@@ -1,0 +1,200 @@
+/** The transactions that make a copy the instance. See `docs/decisions/0041-replication.md`. */
+import { conflict } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { Tx, View } from '../../store/store.js';
+import { volumeDisks, volumeNameOf } from '../admission/volume-claims.js';
+import { replaceDevices } from '../core/config-rows.js';
+import { deleteInstanceSnapshot, findInstanceSnapshot } from '../instances/instance-snapshots.repository.js';
+import { type InstanceRecord, setInstanceStateful } from '../instances/instances.repository.js';
+import { type FenceRecord, findLeaseMs, takeInstance } from '../cluster/nodes-leases.repository.js';
+import { findNodeById } from '../cluster/nodes.repository.js';
+import { changeReplica, DIVERGED_MARK, findReplica, hasReplicaTable, insertReplica, setReplicaOrigin } from './replicas.repository.js';
+import {
+  type CompleteCopy,
+  completeCopies,
+  copiedPart,
+  type PlannedVolume,
+  type ReplicationPlan,
+  volumeObstacle,
+} from './replication-plans.js';
+import { findStorageVolume } from '../storage/storage-volume-rows.js';
+import { deleteVolumeSnapshot } from '../storage/storage-volume-snapshots.repository.js';
+import { findVolumeById } from '../storage/storage-volumes.repository.js';
+
+export interface FailoverRecord {
+  readonly at: string;
+  readonly from: string;
+  readonly to: string;
+  readonly takenAt: string;
+  /** An upper limit. */
+  readonly lostMs: number;
+  readonly dropped: readonly string[];
+  /** Empty until the lost member's data is saved. */
+  readonly snapshot: string;
+}
+
+export interface Switch {
+  /** Read in the same transaction. */
+  readonly plan: ReplicationPlan;
+  readonly toNodeId: number;
+  readonly at: string;
+  /** For the row of the former member, should it have none. */
+  readonly key: string;
+}
+
+/**
+ * Starts a failover: the instance of a fenced member, with its volumes, becomes that of a member with a copy.
+ * @throws Fault `conflict` when the member has lifted the fence, or there is no such copy
+ */
+export async function failOver(tx: Tx, fence: FenceRecord, change: Switch): Promise<FailoverRecord> {
+  takeInstance(tx, fence, change.plan.instance.id, change.toNodeId);
+  const stoppedByMs = Date.parse(fence.fencedAt) + (findLeaseMs(tx, fence.nodeId) ?? 0);
+  return takeCopy(tx, change, requireCopy(tx, change), Math.min(stoppedByMs, Date.parse(change.at)));
+}
+
+/** What is left of an instance when its member is gone for good. */
+export interface Inheritance {
+  readonly copy: CompleteCopy;
+  /** Custom volumes that the copy lacks, or that have gone with a different instance. */
+  readonly missing: readonly PlannedVolume[];
+}
+
+/**
+ * The copy that has the root volume and most of the others, and of those the newest. Without any, what the instance has left on a
+ * former member counts as one.
+ * @throws Fault `conflict` when a volume of the same name is in the way of every such copy
+ */
+export function findInheritance(view: View, plan: ReplicationPlan): Inheritance | undefined {
+  const { instance, volumes } = plan;
+  const isLeft = ({ id }: PlannedVolume): boolean => findVolumeById(view, id)?.nodeId === instance.nodeId;
+  const ofRoot = (replicas: ReplicationPlan['replicas']): CompleteCopy[] =>
+    completeCopies({ ...plan, replicas, volumes: volumes.slice(0, 1) });
+  const copies = ofRoot(plan.replicas);
+  const candidates = (copies.length > 0 ? copies : ofRoot(leftVolumes(plan)))
+    .map((copy) => {
+      const has = (volume: PlannedVolume): boolean => copy.volumes.some(({ id, pool }) => id === volume.id && pool === volume.pool);
+      const custom = volumes.slice(1);
+      const missing = custom.filter((volume) => !has(volume) || !isLeft(volume));
+      const clash = custom.find((one) => !missing.includes(one) && findStorageVolume(view, { ...one, nodeId: copy.nodeId }) !== undefined);
+      return { copy, missing, clash };
+    })
+    .sort((a, b) => a.missing.length - b.missing.length);
+  const best = candidates.find(({ clash }) => clash === undefined) ?? candidates[0];
+  if (best?.clash === undefined) return best;
+  throw conflict(
+    `Instance ${quote(instance.name)} in project ${quote(instance.project)} cannot go to its copy on ${quote(findNodeById(view, best.copy.nodeId)?.name ?? '')}, which has a volume ${quote(best.clash.name)} of its own in pool ${quote(best.clash.pool)}. Rename that volume`,
+  );
+}
+
+/** The rows of former members, as they will be when their volumes have become trees. */
+const leftVolumes = ({ replicas }: ReplicationPlan): CompleteCopy[] =>
+  replicas
+    .filter(({ state }) => state === 'departed' || state === 'diverged')
+    .map((row) => ({
+      ...row,
+      state: 'copy',
+      takenAt: row.takenAt ?? row.since,
+      mark: row.state === 'diverged' ? DIVERGED_MARK : row.mark,
+    }));
+
+/**
+ * For a member that the same transaction removes from the cluster. No fence is needed, because nothing starts the instance. It loses the
+ * disks of the missing volumes.
+ */
+export function inheritCopy(tx: Tx, given: Omit<Switch, 'toNodeId'>, { copy, missing }: Inheritance): Promise<FailoverRecord> {
+  const { instance } = given.plan;
+  const volumes = given.plan.volumes.filter((volume) => !missing.includes(volume));
+  const change = { ...given, plan: { ...given.plan, volumes }, toNodeId: copy.nodeId };
+  if (missing.length > 0) dropDisks(tx, instance, missing);
+  tx.run('DELETE FROM instances_moves WHERE instance_id = ?', instance.id);
+  tx.run('UPDATE instances SET node_id = ? WHERE id = ?', change.toNodeId, instance.id);
+  tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', change.toNodeId, volumes[0]?.id ?? null);
+  return takeCopy(tx, change, copy, Date.parse(change.at));
+}
+
+/** A device of type `none` takes the place of each, because a profile may have the disk as well. */
+function dropDisks(tx: Tx, { id, devices, expandedDevices }: InstanceRecord, volumes: readonly PlannedVolume[]): void {
+  const masks = volumeDisks(expandedDevices)
+    .filter(([, disk]) => volumes.some(({ pool, name }) => pool === disk['pool'] && name === volumeNameOf(disk)))
+    .map(([name]) => [name, { type: 'none' }] as const);
+  const owner = { prefix: 'instances', owner: 'instance_id', deviceColumn: 'instance_device_id', id } as const;
+  replaceDevices(tx, owner, { ...devices, ...Object.fromEntries(masks) });
+}
+
+/**
+ * The part of a move that concerns the copy and the custom volumes. `commitMove` follows.
+ * @param mark The state that was sent after the instance had stopped.
+ * @throws Fault `conflict` when the copy is not exactly the instance
+ */
+export function handOverCopy(tx: Tx, change: Switch, mark: string): void {
+  const copy = requireCopy(tx, change);
+  if (copy.mark !== mark || missingSnapshots(change.plan, copy).length > 0) throw conflict('The instance was changed during its move');
+  turnDirection(tx, change, copy, 'departed');
+}
+
+async function takeCopy(tx: Tx, change: Switch, copy: CompleteCopy, stoppedByMs: number): Promise<FailoverRecord> {
+  const { instance } = change.plan;
+  const missing = missingSnapshots(change.plan, copy);
+  for (const { volume, id, name } of missing) {
+    await deleteVolumeSnapshot(tx, id);
+    const ofInstance = volume.type === 'custom' ? undefined : findInstanceSnapshot(tx, instance.id, name);
+    if (ofInstance !== undefined) await deleteInstanceSnapshot(tx, ofInstance.id);
+  }
+  // A saved state may be newer than the disk of the copy.
+  if (instance.stateful) await setInstanceStateful(tx, instance.id, false);
+  turnDirection(tx, change, copy, 'diverged');
+  const failover = {
+    ...{ at: change.at, from: instance.location, to: findNodeById(tx, copy.nodeId)?.name ?? '', takenAt: copy.takenAt, snapshot: '' },
+    lostMs: Math.max(0, stoppedByMs - Date.parse(copy.takenAt)),
+    dropped: missing.map(({ volume, name }) => `${volume.name}/${name}`),
+  };
+  putFailover(tx, instance.id, failover);
+  return failover;
+}
+
+function requireCopy(view: View, { plan, toNodeId }: Switch): CompleteCopy {
+  const copy = completeCopies(plan).find(({ nodeId }) => nodeId === toNodeId);
+  if (copy === undefined) throw conflict('The member has no complete copy of the instance');
+  const obstacle = volumeObstacle(view, plan, toNodeId);
+  if (obstacle !== undefined) throw conflict(obstacle);
+  return copy;
+}
+
+const missingSnapshots = ({ volumes }: ReplicationPlan, copy: CompleteCopy) =>
+  volumes.flatMap((volume) => {
+    const copied = new Set(copy.volumes.find(({ id }) => id === volume.id)?.snapshots.map(({ id }) => id));
+    return volume.snapshots.filter(({ id }) => !copied.has(id)).map((snapshot) => ({ ...snapshot, volume }));
+  });
+
+function turnDirection(tx: Tx, { plan, key, at: since }: Switch, copy: CompleteCopy, state: 'departed' | 'diverged'): void {
+  const { id: instanceId, nodeId } = plan.instance;
+  for (const { id } of plan.volumes.filter(({ type }) => type === 'custom'))
+    tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', copy.nodeId, id);
+  const taken = copy.volumes.filter(({ id }) => plan.volumes.some((volume) => volume.id === id));
+  const isLeft = findReplica(tx, instanceId, copy.nodeId)?.state !== 'copy';
+  changeReplica(tx, copy, { state: 'promoting', since, ...(isLeft ? { mark: copy.mark, takenAt: undefined } : { volumes: taken }) });
+  if (findReplica(tx, instanceId, nodeId) === undefined) insertReplica(tx, { instanceId, nodeId, key, since });
+  if (!plan.isListed) setReplicaOrigin(tx, instanceId, nodeId);
+  const [former, takenAt] = [findReplica(tx, instanceId, nodeId), state === 'departed' ? copy.takenAt : undefined];
+  const volumes = plan.volumes.map((volume) => ({ ...copiedPart(volume), settledMs: Date.parse(copy.takenAt) }));
+  if (former !== undefined) changeReplica(tx, former, { state, since, takenAt, volumes, mark: copy.mark });
+}
+
+export function findFailover(view: View, instanceId: number): FailoverRecord | undefined {
+  if (!hasReplicaTable(view)) return undefined;
+  const row = view.get<Omit<FailoverRecord, 'dropped'> & { readonly dropped: string }>(
+    `SELECT failed_over_at AS at, from_member AS "from", to_member AS "to", taken_at AS takenAt, lost_ms AS lostMs, dropped, snapshot
+     FROM instances_failovers WHERE instance_id = ?`,
+    instanceId,
+  );
+  return row === undefined ? undefined : { ...row, dropped: JSON.parse(row.dropped) as string[] };
+}
+
+export function putFailover(tx: Tx, instanceId: number, { at, from, to, takenAt, lostMs, dropped, snapshot }: FailoverRecord): void {
+  tx.run('DELETE FROM instances_failovers WHERE instance_id = ?', instanceId);
+  tx.run(
+    `INSERT INTO instances_failovers (id, instance_id, failed_over_at, from_member, to_member, taken_at, lost_ms, dropped, snapshot)
+     VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+    ...[tx.nextId('instances_failovers'), instanceId, at, from, to, takenAt, lostMs, JSON.stringify(dropped), snapshot],
+  );
+}

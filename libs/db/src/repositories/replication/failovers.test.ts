@@ -1,0 +1,193 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { makeMemoryFolder } from '../../../../../test/fixtures/memory-folder.js';
+import { AT, insertReplicated, joinServer, KEY } from '../../../../../test/fixtures/replicated-rows.js';
+import { openStore } from '../../../../../test/fixtures/store.js';
+import type { Store, Tx } from '../../store/store.js';
+import { insertClusterGroup } from '../cluster/cluster-groups.repository.js';
+import { failOver, findInheritance, handOverCopy, type Inheritance, inheritCopy } from './failovers.repository.js';
+import { getInstance, insertInstance, updateInstance } from '../instances/instances.repository.js';
+import { liftFence, putFence, putLease } from '../cluster/nodes-leases.repository.js';
+import { isNodeInUse, renameNode, UNSAVED_DATA } from '../cluster/nodes.repository.js';
+import { callOffCommits, commitCopy, divergedReplicasIn, findReplica, type ReplicaRecord } from './replicas.repository.js';
+import { completeCopies, copiedPart, planReplication, type ReplicationPlan } from './replication-plans.js';
+import { insertVolumeSnapshot } from '../storage/storage-volume-snapshots.repository.js';
+import { insertStorageVolume } from '../storage/storage-volumes.repository.js';
+
+const directory = makeMemoryFolder('incus-ts-failovers-');
+const ROLLED_BACK = new Error('rolled back');
+const after = (seconds: number): string => new Date(Date.parse(AT) + seconds * 1000).toISOString();
+let store: Store;
+let rows: Awaited<ReturnType<typeof insertReplicated>>;
+
+beforeAll(async () => {
+  store = await openStore(join(directory, 'db.bin'), Date.now());
+  rows = await store.transaction(insertReplicated);
+});
+afterAll(async () => {
+  await store.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** Each test has one transaction, which changes nothing. */
+const scenario = (title: string, work: (tx: Tx) => void | Promise<void>): void =>
+  test(title, () =>
+    store
+      .transaction(async (tx) => {
+        await work(tx);
+        throw ROLLED_BACK;
+      })
+      .catch((error: unknown) => (error === ROLLED_BACK ? undefined : Promise.reject(error))),
+  );
+
+const planOf = (tx: Tx): ReplicationPlan => planReplication(tx, getInstance(tx, 'default', 'web'), () => false);
+const rowOf = (tx: Tx, nodeId: number): ReplicaRecord => findReplica(tx, rows.id, nodeId) as ReplicaRecord;
+const copy = (tx: Tx, row = rowOf(tx, rows.b)): void =>
+  commitCopy(tx, row, rows.a, { mark: 'm1', takenAt: AT, sentBytes: 0, durationMs: 0, volumes: planOf(tx).volumes.map(copiedPart) });
+const toB = (tx: Tx) => ({ plan: planOf(tx), toNodeId: rows.b, at: after(60), key: KEY });
+const snapshot = (tx: Tx, name: string): Promise<void> =>
+  insertVolumeSnapshot(tx, {
+    volumeId: planOf(tx).volumes[1]?.id ?? 0,
+    name,
+    description: '',
+    createdAt: AT,
+    expiresAt: undefined,
+    config: {},
+  });
+const customVolume = (tx: Tx, name: string, nodeId: number): Promise<void> =>
+  insertStorageVolume(tx, {
+    ...{ pool: 'pool', project: 'default', type: 'custom', name, nodeId },
+    contentType: 'filesystem',
+    description: '',
+    createdAt: AT,
+    config: {},
+  });
+const setMembers = (tx: Tx, members: string): Promise<void> =>
+  updateInstance(tx, rows.id, 'default', { ...planOf(tx).instance, config: { 'replication.members': members } });
+
+function fenceA(tx: Tx) {
+  const fence = { nodeId: rows.a, token: 'fence', fencedAt: after(10) };
+  putLease(tx, rows.a, 7000);
+  putFence(tx, fence);
+  return fence;
+}
+
+scenario('a failover takes the volumes along, drops the snapshots that the copy lacks, and turns the direction', async (tx) => {
+  await snapshot(tx, 'copied');
+  copy(tx);
+  await snapshot(tx, 'late');
+  expect(await failOver(tx, fenceA(tx), toB(tx))).toMatchObject({ from: 'a', to: 'b', lostMs: 17_000, dropped: ['data/late'] });
+  expect(planOf(tx)).toMatchObject({
+    instance: { location: 'b' },
+    volumes: [{ location: 'b' }, { location: 'b', snapshots: [{ name: 'copied' }] }],
+    targets: [{ name: 'a' }],
+  });
+  expect([rowOf(tx, rows.a), rowOf(tx, rows.b)]).toMatchObject([{ state: 'diverged', takenAt: undefined }, { state: 'promoting' }]);
+});
+
+scenario('a failover needs the fence', async (tx) => {
+  copy(tx);
+  const fence = fenceA(tx);
+  liftFence(tx, rows.a, fence.token);
+  await expect(failOver(tx, fence, toB(tx))).rejects.toThrow('The member is back');
+});
+
+scenario('a state that the lost member still sends does not become the copy', async (tx) => {
+  copy(tx);
+  await failOver(tx, fenceA(tx), toB(tx));
+  expect(() => copy(tx)).toThrow('The instance is on another member');
+});
+
+scenario('a commit that was called off fails', (tx) => {
+  const before = rowOf(tx, rows.b);
+  callOffCommits(tx, rows.b);
+  expect(() => copy(tx, before)).toThrow('changed by a different operation');
+});
+
+scenario('a copy that lacks a newly attached volume is not complete', async (tx) => {
+  copy(tx);
+  await customVolume(tx, 'more', rows.a);
+  const { instance } = planOf(tx);
+  const more = { type: 'disk', pool: 'pool', source: 'more', path: '/more' };
+  await updateInstance(tx, rows.id, 'default', { ...instance, devices: { ...instance.devices, more } });
+  expect(completeCopies(planOf(tx))).toEqual([]);
+});
+
+scenario('a volume is not taken from a second instance', async (tx) => {
+  copy(tx);
+  await insertInstance(tx, { ...planOf(tx).instance, project: { id: 1, name: 'default' }, profileProject: 'default', name: 'other' });
+  await expect(failOver(tx, fenceA(tx), toB(tx))).rejects.toThrow('also attached to instance "other"');
+});
+
+scenario('a volume does not replace one of the same name', async (tx) => {
+  copy(tx);
+  await customVolume(tx, 'data', rows.b);
+  await expect(failOver(tx, fenceA(tx), toB(tx))).rejects.toThrow('has a volume "data" of its own');
+});
+
+scenario('data that is not saved after a failover is a use of its member and its pool', async (tx) => {
+  copy(tx);
+  expect([isNodeInUse(tx, rows.b), divergedReplicasIn(tx, 'pool')]).toEqual([undefined, []]);
+  await failOver(tx, fenceA(tx), toB(tx));
+  expect([isNodeInUse(tx, rows.a), divergedReplicasIn(tx, 'pool')]).toMatchObject([UNSAVED_DATA, [{ nodeId: rows.a }]]);
+});
+
+scenario('a copy is inherited without the volume that it lacks, and with one that a second instance has', async (tx) => {
+  copy(tx);
+  const { instance } = planOf(tx);
+  await insertInstance(tx, { ...instance, project: { id: 1, name: 'default' }, profileProject: 'default', name: 'other' });
+  await customVolume(tx, 'more', rows.a);
+  const more = { type: 'disk', pool: 'pool', source: 'more', path: '/more' };
+  await updateInstance(tx, rows.id, 'default', { ...instance, devices: { ...instance.devices, more } });
+  const change = toB(tx);
+  await inheritCopy(tx, change, findInheritance(tx, change.plan) as Inheritance);
+  expect(planOf(tx)).toMatchObject({
+    instance: { location: 'b', devices: { more: { type: 'none' }, data: { source: 'data' } } },
+    volumes: [{ location: 'b' }, { location: 'b', name: 'data' }],
+  });
+});
+
+scenario('an instance without a copy falls back to what it left on the member that it failed over from', async (tx) => {
+  copy(tx);
+  await failOver(tx, fenceA(tx), toB(tx));
+  const change = { plan: planOf(tx), at: after(90), key: KEY };
+  expect(await inheritCopy(tx, change, findInheritance(tx, change.plan) as Inheritance)).toMatchObject({ to: 'a', takenAt: after(60) });
+  expect(planOf(tx)).toMatchObject({ instance: { location: 'a' }, volumes: [{ location: 'a' }, { location: 'a' }] });
+  expect(rowOf(tx, rows.a)).toMatchObject({ state: 'promoting', mark: 'diverged', takenAt: undefined });
+});
+
+scenario('a copy is not inherited while a volume of the same name is in the way', async (tx) => {
+  copy(tx);
+  await customVolume(tx, 'data', rows.b);
+  expect(() => findInheritance(tx, planOf(tx))).toThrow(/Instance "web" .* Rename that volume/);
+});
+
+scenario('a move loses no snapshot', async (tx) => {
+  copy(tx);
+  await snapshot(tx, 'late');
+  expect(() => handOverCopy(tx, toB(tx), 'm1')).toThrow('changed during its move');
+});
+
+scenario('replication.members follows the rename of a member', (tx) => {
+  renameNode(tx, rows.b, 'renamed');
+  expect(planOf(tx)).toMatchObject({ unknown: undefined, targets: [{ name: 'renamed' }] });
+});
+
+scenario('a restricted project reaches only the members of its groups, and names them only if it may target', async (tx) => {
+  joinServer(tx, 'c');
+  insertClusterGroup(tx, 'ours', { description: '', members: ['a', 'b'], config: {} });
+  const restrict = (key: string, value: string): unknown =>
+    tx.run('INSERT INTO projects_config (project_id, key, value) VALUES (1, ?, ?)', key, value);
+  await setMembers(tx, '@default');
+  restrict('restricted', 'true');
+  await expect(setMembers(tx, '@ours')).rejects.toThrow("doesn't allow cluster member targeting");
+  restrict('restricted.cluster.groups', 'ours');
+  expect(planOf(tx).targets).toMatchObject([{ name: 'b' }]);
+  await expect(setMembers(tx, '@default')).rejects.toThrow("isn't allowed to use this cluster group");
+  await expect(setMembers(tx, 'b')).rejects.toThrow("doesn't allow cluster member targeting");
+  await setMembers(tx, '@ours');
+  restrict('restricted.cluster.target', 'allow');
+  await expect(setMembers(tx, 'c')).rejects.toThrow('isn\'t allowed to use this cluster member: "c"');
+  await setMembers(tx, 'b');
+});

@@ -1,0 +1,114 @@
+/** What is to be copied where, by the configuration of an instance. */
+import { REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
+import { replicationEntries } from '@incus/api/instances/replication-config.js';
+import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { View } from '../../store/store.js';
+import { unknownEntry } from '../admission/replication-rules.js';
+import { holdersOf, volumeDisks, volumeNameOf } from '../admission/volume-claims.js';
+import { findInstanceById, type InstanceRecord } from '../instances/instances.repository.js';
+import { listServers, type NodeRecord } from '../cluster/nodes.repository.js';
+import { effectiveProject, findProject } from '../projects/projects.repository.js';
+import { type CopiedVolume, hasReplicaTable, type ReplicaRecord, replicasOf } from './replicas.repository.js';
+import { findStoragePool, type StoragePoolRecord } from '../storage/storage-pools.repository.js';
+import { findStorageVolume, type StorageVolumeRecord } from '../storage/storage-volume-rows.js';
+import { listVolumeSnapshots } from '../storage/storage-volume-snapshots.repository.js';
+
+/** Only the storage drivers know this. */
+export type IsSharedPool = (pool: StoragePoolRecord) => boolean;
+
+export type PlannedVolume = StorageVolumeRecord & CopiedVolume;
+
+export interface ReplicationPlan {
+  readonly instance: InstanceRecord;
+  /** The root volume, then the attached custom volumes of its member. Empty: the root volume is on a shared pool, and needs no copy. */
+  readonly volumes: readonly PlannedVolume[];
+  /** The members that are to have a copy. */
+  readonly targets: readonly NodeRecord[];
+  /** Whether the instance's own member is among those that `replication.members` names. */
+  readonly isListed: boolean;
+  /** An entry of `replication.members` that names nothing. */
+  readonly unknown: string | undefined;
+  readonly replicas: readonly ReplicaRecord[];
+}
+
+/** Instances that have `replication.members`, in their own configuration or in a profile, or that still have copies. */
+export function replicatedInstances(view: View, nodeId?: number): InstanceRecord[] {
+  if (!hasReplicaTable(view)) return [];
+  const rows = view.all<{ id: number }>(
+    `SELECT id FROM instances WHERE node_id = IFNULL(?, node_id) AND id IN (SELECT instance_id FROM replicas
+       UNION SELECT instance_id FROM instances_config WHERE key = ?
+       UNION SELECT instance_id FROM instances_profiles WHERE profile_id IN (SELECT profile_id FROM profiles_config WHERE key = ?))
+     ORDER BY id`,
+    ...[nodeId ?? null, REPLICATION_MEMBERS, REPLICATION_MEMBERS],
+  );
+  return rows.flatMap(({ id }) => findInstanceById(view, id) ?? []);
+}
+
+export function planReplication(view: View, instance: InstanceRecord, isShared: IsSharedPool): ReplicationPlan {
+  const entries = replicationEntries(instance.expandedConfig);
+  const [volumes, replicas] = [localVolumes(view, instance, isShared), replicasOf(view, instance.id)];
+  const allowed = allowedGroups(findProject(view, instance.project)?.config ?? {});
+  const servers = listServers(view).filter(({ groups }) => allowed === undefined || groups.some((group) => allowed.includes(group)));
+  const listed = servers.filter(({ name, groups }) => entries.includes(name) || groups.some((group) => entries.includes(`@${group}`)));
+  const isListed = listed.some(({ id }) => id === instance.nodeId);
+  const origin = isListed ? replicas.find(({ isOrigin }) => isOrigin)?.nodeId : undefined;
+  const wanted = servers.filter((node) => node.id !== instance.nodeId && (listed.includes(node) || node.id === origin));
+  return { instance, volumes, targets: volumes.length === 0 ? [] : wanted, isListed, unknown: unknownEntry(view, entries), replicas };
+}
+
+function localVolumes(
+  view: View,
+  { project, name, type, nodeId, expandedDevices }: InstanceRecord,
+  isShared: IsSharedPool,
+): PlannedVolume[] {
+  const isLocal = ({ pool }: StorageVolumeRecord): boolean => {
+    const found = findStoragePool(view, nodeId, pool);
+    return found !== undefined && !isShared(found);
+  };
+  const rootDisk = Object.values(expandedDevices).find(
+    (device) => device['type'] === 'disk' && device['path'] === '/' && !device['source'],
+  );
+  const root = findStorageVolume(view, { pool: rootDisk?.['pool'] ?? '', project, name, type, nodeId });
+  if (root === undefined || !isLocal(root)) return [];
+  const custom = volumeDisks(expandedDevices).flatMap(([, disk]) => {
+    const key = { pool: disk['pool'] ?? '', project: effectiveProject(view, project, 'storage.volumes'), name: volumeNameOf(disk) };
+    return findStorageVolume(view, { ...key, type: 'custom', nodeId }) ?? [];
+  });
+  const distinct = [...new Map(custom.filter(isLocal).map((volume) => [volume.id, volume])).values()].sort((a, b) => a.id - b.id);
+  return [root, ...distinct].map((volume) => ({
+    ...volume,
+    snapshots: listVolumeSnapshots(view, volume.id).map((snapshot) => ({ id: snapshot.id, name: snapshot.name })),
+  }));
+}
+
+/** The part of a volume's row that a replica records. */
+export const copiedPart = ({ id, pool, project, name, type, contentType, snapshots }: CopiedVolume): CopiedVolume => ({
+  ...{ id, pool, project, name, type, contentType, snapshots },
+});
+
+/** Why the instance's volumes could not follow it to a member. @param nodeId Undefined: to any member. */
+export function volumeObstacle(view: View, { instance, volumes }: ReplicationPlan, nodeId?: number): string | undefined {
+  for (const volume of volumes.filter(({ type }) => type === 'custom')) {
+    const other = holdersOf(view, volume).find(({ id }) => id !== instance.id);
+    // The other instance may be in a project that the reader must not see.
+    const who = other?.project === instance.project ? `instance ${quote(other.name)}` : 'an instance of a different project';
+    if (other !== undefined)
+      return `Volume ${quote(volume.name)} is also attached to ${who}, which a failover would take it from. Detach it from one of them`;
+    if (nodeId !== undefined && findStorageVolume(view, { ...volume, nodeId }) !== undefined)
+      return `The member has a volume ${quote(volume.name)} of its own in pool ${quote(volume.pool)}. Rename one of them`;
+  }
+  return undefined;
+}
+
+export type CompleteCopy = ReplicaRecord & { readonly takenAt: string };
+
+/** The copies from which the instance could start, newest first. */
+export function completeCopies({ instance, volumes, replicas }: ReplicationPlan): CompleteCopy[] {
+  const hasAll = (copy: ReplicaRecord): boolean =>
+    volumes.length > 0 && volumes.every(({ id, pool }) => copy.volumes.some((one) => one.id === id && one.pool === pool));
+  return replicas
+    .filter((copy): copy is CompleteCopy => copy.takenAt !== undefined && copy.state === 'copy' && copy.nodeId !== instance.nodeId)
+    .filter(hasAll)
+    .sort((a, b) => Date.parse(b.takenAt) - Date.parse(a.takenAt));
+}

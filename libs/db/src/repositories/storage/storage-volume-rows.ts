@@ -1,0 +1,119 @@
+/** Reads of single volumes. They are apart from the writes because admission, which those call, needs them. */
+import { notFound } from '@incus/base/fault.js';
+import { REMOTE_DRIVERS } from '@incus/api/storage/storage-pool.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { View } from '../../store/store.js';
+import { configJson, parseConfig } from '../core/config-rows.js';
+
+/** Numbers of volume types in the `type` column, as Incus has them. */
+export const TYPES = ['container', 'image', 'custom', 'virtual-machine'] as const;
+export type VolumeTypeName = (typeof TYPES)[number];
+export const CONTENT_TYPES = ['filesystem', 'block', 'iso'] as const;
+export type VolumeContentType = (typeof CONTENT_TYPES)[number];
+
+export const isVolumeType = (text: string): text is VolumeTypeName => TYPES.some((type) => type === text);
+export const isVolumeContentType = (text: string): text is VolumeContentType => CONTENT_TYPES.some((type) => type === text);
+
+export interface StorageVolumeRecord {
+  readonly id: number;
+  readonly pool: string;
+  readonly project: string;
+  readonly name: string;
+  readonly type: VolumeTypeName;
+  readonly contentType: VolumeContentType;
+  readonly description: string;
+  readonly createdAt: string;
+  readonly config: ConfigMap;
+  /** Member that has it; empty when all have. */
+  readonly location: string;
+  /** Key of that member. In a remote pool, of the holder: see `remote-volumes.ts`. */
+  readonly nodeId: number | undefined;
+}
+
+interface Row extends Omit<StorageVolumeRecord, 'type' | 'contentType' | 'config' | 'createdAt' | 'nodeId'> {
+  readonly node_id: number | null;
+  readonly type: number;
+  readonly content_type: number;
+  readonly creation_date: string;
+  readonly config: string;
+}
+
+/** A condition on the pool `sp`. */
+export const IS_REMOTE = `sp.driver IN (${REMOTE_DRIVERS.map((driver) => `'${driver}'`).join(', ')})`;
+
+const SELECT = `SELECT v.id, sp.name AS pool, pr.name AS project, v.name, v.type, v.content_type, v.description, v.creation_date,
+  v.node_id, IIF(${IS_REMOTE}, '', IFNULL(n.name, '')) AS location,
+  ${configJson('storage_volumes_config', 'storage_volume_id', 'v.id')} AS config
+  FROM storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id JOIN projects pr ON pr.id = v.project_id
+  LEFT JOIN nodes n ON n.id = v.node_id`;
+
+const record = (row: Row): StorageVolumeRecord => ({
+  id: row.id,
+  pool: row.pool,
+  project: row.project,
+  name: row.name,
+  type: TYPES[row.type] ?? 'custom',
+  contentType: CONTENT_TYPES[row.content_type] ?? 'filesystem',
+  description: row.description,
+  createdAt: row.creation_date,
+  config: parseConfig(row.config),
+  location: row.location,
+  nodeId: row.node_id ?? undefined,
+});
+
+/** All volumes of a pool, by type and name. */
+export const listStorageVolumes = (view: View, pool: string): StorageVolumeRecord[] =>
+  view
+    .all<Row>(`${SELECT} WHERE sp.name = ?`, pool)
+    .map(record)
+    .sort((a, b) => compare(a.type, b.type) || compare(a.name, b.name) || compare(a.project, b.project));
+
+const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
+
+export interface VolumeKey {
+  readonly pool: string;
+  readonly project: string;
+  readonly type: VolumeTypeName;
+  readonly name: string;
+  /** The member that has it: each may have its own of one name. Undefined: whichever. All have the custom volumes of a remote pool. */
+  readonly nodeId?: number | undefined;
+}
+
+export function findStorageVolume(view: View, key: VolumeKey): StorageVolumeRecord | undefined {
+  const row = view.get<Row>(
+    `${SELECT} WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ?
+     AND (? IS NULL OR v.node_id IS NULL OR v.node_id = ? OR (v.type = 2 AND ${IS_REMOTE})) ORDER BY v.id`,
+    key.pool,
+    key.project,
+    TYPES.indexOf(key.type),
+    key.name,
+    key.nodeId ?? null,
+    key.nodeId ?? null,
+  );
+  return row === undefined ? undefined : record(row);
+}
+
+/** Keys of the members that have a volume of this name: on pools that are not shared there may be several, in a remote pool none. */
+export const membersOfVolume = (view: View, key: VolumeKey): number[] =>
+  view
+    .all<{ node_id: number }>(
+      `SELECT v.node_id FROM storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id JOIN projects pr ON pr.id = v.project_id
+       WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ? AND v.node_id IS NOT NULL AND NOT ${IS_REMOTE}`,
+      key.pool,
+      key.project,
+      TYPES.indexOf(key.type),
+      key.name,
+    )
+    .map((row) => row.node_id);
+
+export function findVolumeById(view: View, id: number): StorageVolumeRecord | undefined {
+  const row = view.get<Row>(`${SELECT} WHERE v.id = ?`, id);
+  return row === undefined ? undefined : record(row);
+}
+
+/** @throws Fault `not-found` */
+export function getStorageVolume(view: View, key: VolumeKey): StorageVolumeRecord {
+  const volume = findStorageVolume(view, key);
+  if (volume === undefined) throw notFound('Storage pool volume not found');
+  return volume;
+}

@@ -1,0 +1,105 @@
+/** AppArmor on this host: whether it can be used, and how profiles are written, checked, loaded and unloaded. */
+import { readFile, writeFile } from 'node:fs/promises';
+import { isFalse } from '@incus/api/values/go-text.js';
+import { Fault } from '@incus/base/fault.js';
+import { findProgram } from '../programs/find-program.js';
+import { ifPresent, isPresent } from '../files/if-present.js';
+import { installAdvice } from '../programs/packages.js';
+import { NOBODY, run } from '../programs/process.js';
+
+const KERNEL = '/sys/kernel/security/apparmor';
+const PARSER = 'apparmor_parser';
+
+/** Limits for checking a user's rules: a few patterns can compile to a huge automaton. */
+const CHECK = { timeoutMs: 20_000, memoryBytes: 2 ** 30 };
+
+/** Why AppArmor is not used, and what to do about it. */
+export interface ApparmorLack {
+  readonly reason: string;
+  readonly advice: string;
+}
+
+const isTurnedOff = (): boolean => isFalse(process.env['INCUS_SECURITY_APPARMOR']);
+
+const isInKernel = async (): Promise<boolean> =>
+  (await ifPresent(readFile('/sys/module/apparmor/parameters/enabled', 'utf8')))?.startsWith('Y') === true;
+
+/** Where the operator has turned our profiles off, a program must not fall under the host's profile for it instead. */
+export async function withoutProfile(argv: readonly [string, ...string[]]): Promise<[string, ...string[]]> {
+  const isNeeded = isTurnedOff() && (await isInKernel()) && (await findProgram('aa-exec')) !== undefined;
+  return isNeeded ? ['aa-exec', '--profile', 'unconfined', '--', ...argv] : [...argv];
+}
+
+/** Why instances run without an AppArmor profile; undefined if they get one. */
+export async function lackOfApparmor(): Promise<ApparmorLack | undefined> {
+  if (isTurnedOff())
+    return { reason: 'INCUS_SECURITY_APPARMOR turns AppArmor off', advice: "Remove the variable from the daemon's environment" };
+  if (!(await isInKernel()))
+    return { reason: "AppArmor isn't available on this kernel", advice: 'Boot a kernel with "apparmor" in its option "lsm="' };
+  if (!(await isPresent(`${KERNEL}/profiles`)))
+    return {
+      reason: "AppArmor's profiles cannot be reached: securityfs is not mounted",
+      advice: 'Run "mount -t securityfs securityfs /sys/kernel/security"',
+    };
+  if ((await findProgram(PARSER)) === undefined) return { reason: `${PARSER} is not installed`, advice: installAdvice('apparmor') };
+  return undefined;
+}
+
+/**
+ * Why the daemon cannot start programs under profiles of its own; undefined if it can. The kernel lets a confined program use the open
+ * files that it is handed only if they come from an unconfined process.
+ */
+export async function lackOfOwnProfiles(): Promise<ApparmorLack | undefined> {
+  const lack = await lackOfApparmor();
+  if (lack !== undefined) return lack;
+  if ((await findProgram('aa-exec')) === undefined) return { reason: 'aa-exec is not installed', advice: installAdvice('apparmor') };
+  const [label = '', stacked = '', idMap = ''] = await Promise.all(
+    ['/proc/self/attr/apparmor/current', `${KERNEL}/.stacked`, '/proc/self/uid_map'].map((path) => ifPresent(readFile(path, 'utf8'))),
+  );
+  const isOnHost = /^\s*0\s+0\s+4294967295\s*$/.test(idMap) && !stacked.startsWith('yes');
+  return isOnHost && /^unconfined$|\(unconfined\)$/.test(label.trim())
+    ? undefined
+    : { reason: 'the daemon is confined itself', advice: 'Run incusd directly on the host' };
+}
+
+/** A path as part of a quoted pattern that matches only this path: no character can end the rule, or be a wildcard or a variable. */
+export const escapePath = (path: string): string =>
+  Buffer.from(path)
+    .toString('latin1')
+    .replace(/[^\w./-]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
+
+/** The text of a profile. @param name Without quotes or backslashes. */
+export const profileText = (name: string, rules: readonly string[]): string =>
+  ['#include <tunables/global>', `profile "${name}" flags=(attach_disconnected,mediate_deleted) {`, ...rules, '}', ''].join('\n');
+
+/** The lines of `raw.apparmor` that are not empty. */
+export const rawRules = (config: Readonly<Record<string, string>>): string[] =>
+  (config['raw.apparmor'] ?? '').split(/[\r\n]/).filter((line) => line.trim() !== '');
+
+const reasonIn = (stderr: string): string => stderr.trim().split('\n').at(-1) || 'no reason given';
+
+/** Loads a profile or replaces it, also for processes that run under it. @throws Fault with the parser's reason */
+export async function loadProfile(text: string): Promise<void> {
+  const { exitCode, stderr } = await run([PARSER, '--replace', '--skip-cache', '--quiet'], { input: text });
+  if (exitCode !== 0) throw new Fault('internal', `Failed to load the AppArmor profile: ${reasonIn(stderr)}`);
+}
+
+/** Does nothing if the profile is not loaded. */
+export async function unloadProfile(name: string): Promise<void> {
+  await ifPresent(writeFile(`${KERNEL}/.remove`, name, { flag: 'r+' }));
+}
+
+/**
+ * The parser's objection to rules; undefined if it has none, or is not installed. It runs without privileges, because rules can include
+ * any file and the caller may not be allowed to set them.
+ */
+export async function rulesError(rules: readonly string[]): Promise<string | undefined> {
+  const parser = rules.length === 0 ? undefined : await findProgram(PARSER);
+  if (parser === undefined) return undefined;
+  const asNobody = process.getuid?.() === 0 ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'] : [];
+  const { exitCode, stderr } = await run(
+    ['prlimit', `--as=${CHECK.memoryBytes}`, ...asNobody, parser, '--skip-kernel-load', '--skip-cache', '--quiet', '--jobs=0'],
+    { input: profileText('incus-check', rules), timeoutMs: CHECK.timeoutMs },
+  );
+  return exitCode === 0 ? undefined : reasonIn(stderr);
+}

@@ -1,0 +1,217 @@
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault } from '@incus/base/fault.js';
+import { parseMountinfo, type MountEntry } from '../disks/mount.js';
+
+export type CgroupVersion = 'v1' | 'v2';
+
+/** Where one controller (`memory`, `pids`, …) is found on this host. */
+export interface CgroupController {
+  readonly version: CgroupVersion;
+  readonly mountPoint: string;
+}
+
+/**
+ * How this host groups processes: `unified` (version 2 only), `legacy` (version 1 only) or `hybrid` (version 1
+ * controllers beside a version 2 tree without any).
+ */
+export interface CgroupLayout {
+  readonly kind: 'unified' | 'hybrid' | 'legacy';
+  readonly controllers: ReadonlyMap<string, CgroupController>;
+  /** Mount point of the version 2 tree; undefined when `legacy`. */
+  readonly unified: string | undefined;
+  /** Mount points of version 1 trees, named ones (`systemd`) included, each once. */
+  readonly legacyMounts: ReadonlyMap<string, string>;
+  /** Whether memory limits can count swap. */
+  readonly swapAccounting: boolean;
+  /** Whether groups have weights for block devices. */
+  readonly diskWeights: boolean;
+}
+
+type Placed = Omit<CgroupLayout, 'swapAccounting' | 'diskWeights'>;
+
+/** Options of a version 1 mount that are not the name of a controller. */
+const V1_FLAGS: ReadonlySet<string> = new Set(['rw', 'ro', 'clone_children', 'noprefix', 'xattr', 'cpuset_v2_mode', 'none', 'all']);
+
+/** Pure part of {@link detectCgroups}. @param available Content of `cgroup.controllers` at the root of the version 2 tree. */
+export function layoutOf(mounts: readonly MountEntry[], available: string): Placed {
+  const controllers = new Map<string, CgroupController>();
+  const legacyMounts = new Map<string, string>();
+  let unified: string | undefined;
+  for (const mount of mounts) {
+    // A second mount of a tree, as in a container's own directory, shows the same groups: the first is the host's.
+    if (mount.type === 'cgroup2') unified ??= mount.mountPoint;
+    if (mount.type !== 'cgroup') continue;
+    for (const option of mount.superOptions.split(',')) {
+      const name = option.startsWith('name=') ? option : option.split('=')[0];
+      if (name === undefined || V1_FLAGS.has(name) || name.startsWith('release_agent') || legacyMounts.has(name)) continue;
+      legacyMounts.set(name, mount.mountPoint);
+      if (!name.startsWith('name=')) controllers.set(name, { version: 'v1', mountPoint: mount.mountPoint });
+    }
+  }
+  if (unified !== undefined) {
+    for (const name of available.split(/\s+/)) {
+      if (name !== '' && !controllers.has(name)) controllers.set(name, { version: 'v2', mountPoint: unified });
+    }
+  }
+  const kind = legacyMounts.size === 0 ? 'unified' : unified === undefined ? 'legacy' : 'hybrid';
+  return { kind, controllers, unified, legacyMounts };
+}
+
+export async function detectCgroups(): Promise<CgroupLayout> {
+  const mounts = parseMountinfo(await readFile('/proc/self/mountinfo', 'latin1'));
+  const unified = mounts.find((mount) => mount.type === 'cgroup2')?.mountPoint;
+  const layout = layoutOf(mounts, unified === undefined ? '' : await readFile(join(unified, 'cgroup.controllers'), 'utf8'));
+  return { ...layout, swapAccounting: await hasSwapAccounting(layout), diskWeights: await hasDiskWeights(layout) };
+}
+
+/** Version 1 depends on the kernel's schedulers. In version 2 the file comes with the controller, if at all. */
+async function hasDiskWeights(layout: Placed): Promise<boolean> {
+  const legacy = layout.controllers.get('blkio');
+  if (legacy?.version === 'v1') return (await readdir(legacy.mountPoint)).includes('blkio.weight');
+  return layout.controllers.has('io');
+}
+
+async function hasSwapAccounting(layout: Placed): Promise<boolean> {
+  const memory = layout.controllers.get('memory');
+  if (memory === undefined) return false;
+  if (memory.version === 'v1') return (await readdir(memory.mountPoint)).includes('memory.memsw.limit_in_bytes');
+  // The root of a version 2 tree has no limits: look into the first group that has.
+  for (const entry of await readdir(memory.mountPoint, { withFileTypes: true })) {
+    if (!entry.isDirectory()) continue;
+    const files = await readdir(join(memory.mountPoint, entry.name));
+    if (files.includes('memory.max')) return files.includes('memory.swap.max');
+  }
+  return false;
+}
+
+/** The groups of one container, found through its init process; paths are absolute. */
+export interface ContainerGroups {
+  /** Directory per version 1 tree by the name it has in `/proc/PID/cgroup` (`memory`, `name=systemd`). */
+  readonly legacy: ReadonlyMap<string, string>;
+  readonly unified: string | undefined;
+}
+
+/**
+ * The container's own groups, whatever groups its init moved into below them.
+ * @param procCgroup Content of `/proc/PID/cgroup` of its init process.
+ */
+export function containerGroups(layout: CgroupLayout, procCgroup: string): ContainerGroups {
+  const legacy = new Map<string, string>();
+  let unified: string | undefined;
+  for (const line of procCgroup.split('\n')) {
+    const match = /^\d+:([^:]*):(\/.*)$/.exec(line);
+    if (match === null) continue;
+    const [, names = '', path = ''] = match;
+    const own = payloadPath(path);
+    if (names === '') {
+      if (layout.unified !== undefined) unified = join(layout.unified, own);
+      continue;
+    }
+    for (const name of names.split(',')) {
+      const mountPoint = layout.legacyMounts.get(name);
+      if (mountPoint !== undefined) legacy.set(name, join(mountPoint, own));
+    }
+  }
+  return { legacy, unified };
+}
+
+/** Cuts behind the component LXC made for the container or its monitor; systemd inside works in groups of its own below. */
+function payloadPath(path: string): string {
+  const parts = path.split('/');
+  const at = parts.findIndex((part) => /^lxc[.](payload|monitor)[.]/.test(part));
+  return at < 0 ? path : parts.slice(0, at + 1).join('/');
+}
+
+/** Directory of a controller's group. Undefined: the host lacks the controller. */
+export function controllerDir(layout: CgroupLayout, groups: ContainerGroups, controller: string): string | undefined {
+  return layout.controllers.get(controller)?.version === 'v1' ? groups.legacy.get(controller) : groups.unified;
+}
+
+/** Reads one value of a group. Undefined: no such controller, file or group. */
+export async function readGroup(dir: string | undefined, file: string): Promise<string | undefined> {
+  if (dir === undefined) return undefined;
+  try {
+    return (await readFile(join(dir, file), 'utf8')).trim();
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENODEV' || code === 'EOPNOTSUPP') return undefined;
+    throw error;
+  }
+}
+
+/** @throws Fault `internal` naming file and value: what the kernel refuses is mostly a value that makes no sense here. */
+export async function writeGroup(dir: string, file: string, value: string): Promise<void> {
+  try {
+    await writeFile(join(dir, file), value, { flag: 'r+' });
+  } catch (error) {
+    throw new Fault('internal', `Failed setting cgroup value ${file}=${value}`, { dir }, { cause: error });
+  }
+}
+
+/** Every directory of the container's groups, each once, as `incus-sidecar exec` wants them. */
+export function joinableGroups(groups: ContainerGroups): string[] {
+  const dirs = [...new Set(groups.legacy.values())];
+  return groups.unified === undefined ? dirs : [...dirs, `unified:${groups.unified}`];
+}
+
+/** Directories that a group of this name at the root of every tree has or would have. */
+export function rootGroups(layout: CgroupLayout, name: string): string[] {
+  const trees = new Set([...layout.legacyMounts.values(), ...(layout.unified === undefined ? [] : [layout.unified])]);
+  return [...trees].map((tree) => join(tree, name));
+}
+
+/** Removes a group and those below it. @returns false when processes are still in it: then it stays. */
+export async function removeGroup(dir: string): Promise<boolean> {
+  const entries = await readdir(dir, { withFileTypes: true }).catch(ignoreMissing);
+  if (entries === undefined) return true;
+  for (const entry of entries) if (entry.isDirectory()) await removeGroup(join(dir, entry.name));
+  return rmdir(dir).then(
+    () => true,
+    (error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return true;
+      if (error.code === 'EBUSY') return false;
+      throw error;
+    },
+  );
+}
+
+function ignoreMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code === 'ENOENT') return undefined;
+  throw error;
+}
+
+/** For programs that outlive the daemon; beside the groups that LXC makes for its monitors. */
+const OUTLIVING = 'incus.outliving';
+
+/**
+ * Takes a program that goes on when the daemon ends, and what it has started, out of the daemon's service: systemd reports whatever it
+ * finds there at the next start as the remains of a crash. Does nothing for a daemon that was not started as a service.
+ */
+export function leaveService(pid: number): void {
+  const groups = groupsOutsideService(readFileSync('/proc/self/cgroup', 'utf8'), readFileSync('/proc/self/mountinfo', 'latin1'));
+  for (const group of groups) mkdirSync(group, { recursive: true });
+  if (groups.length > 0) moveWithChildren(pid, groups);
+}
+
+function moveWithChildren(pid: number, groups: readonly string[]): void {
+  try {
+    for (const group of groups) writeFileSync(join(group, 'cgroup.procs'), String(pid));
+    const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean);
+    for (const child of children) moveWithChildren(Number(child), groups);
+  } catch (error) {
+    // It has ended; who started it finds out.
+    if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+  }
+}
+
+/** Pure. In the trees in which systemd keeps its services: the one of version 2, and its own of version 1. */
+export function groupsOutsideService(procCgroup: string, mountinfo: string): string[] {
+  const { unified, legacyMounts } = layoutOf(parseMountinfo(mountinfo), '');
+  const trees = { '': unified, 'name=systemd': legacyMounts.get('name=systemd') };
+  return Object.entries(trees).flatMap(([name, tree]) => {
+    const own = procCgroup.split('\n').find((line) => line.split(':')[1] === name);
+    return tree !== undefined && own !== undefined && /[.]service(\/|$)/.test(own) ? [join(tree, OUTLIVING)] : [];
+  });
+}

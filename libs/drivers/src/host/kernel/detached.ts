@@ -1,0 +1,108 @@
+import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { leaveService } from './cgroup.js';
+import { notStarted } from '../programs/missing-program.js';
+
+/** A program that goes on when the daemon ends. */
+export interface DetachedProcess {
+  readonly pid: number;
+  /** Settles when it ends while this daemon still runs: how, in the words of a shell, and what it had written. */
+  readonly exited: Promise<string>;
+}
+
+interface DetachedOptions {
+  readonly cwd?: string;
+  /** Open files that it gets as descriptors 3 and up. */
+  readonly descriptors?: readonly number[];
+  /** Its whole environment, instead of our PATH. */
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+/**
+ * Starts a program in a session of its own, its output in a file (emptied first): neither a signal to our process
+ * group nor our end reaches it, and it is no part of our service. It gets no environment of ours but PATH.
+ * @throws Fault `internal` when it cannot be started.
+ */
+export async function startDetached(
+  argv: readonly [string, ...string[]],
+  logPath: string,
+  { cwd = '/', descriptors = [], env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' } }: DetachedOptions = {},
+): Promise<DetachedProcess> {
+  const log = await open(logPath, 'w', 0o640);
+  try {
+    const [program, ...args] = argv;
+    const child = spawn(program, args, { detached: true, stdio: ['ignore', log.fd, log.fd, ...descriptors], env, cwd });
+    const exited = new Promise<string>((resolve) => {
+      child.once('exit', (code, signal) => resolve(signal === null ? `exit status ${code}` : `signal: ${signal}`));
+    });
+    await new Promise<void>((resolve, reject) => {
+      child.once('spawn', resolve);
+      child.once('error', (cause) => reject(notStarted(argv, cause, cwd)));
+    });
+    child.unref();
+    const pid = child.pid ?? 0;
+    leaveService(pid);
+    return { pid, exited };
+  } finally {
+    await log.close();
+  }
+}
+
+/** A process, told apart from a later one with the same id by when it started. */
+export interface ProcessIdentity {
+  readonly pid: number;
+  /** Kernel clock ticks since boot (field 22 of `/proc/PID/stat`). */
+  readonly startTicks: string;
+}
+
+interface ProcessStatus extends ProcessIdentity {
+  readonly argv: readonly string[];
+  readonly uid: number;
+}
+
+/**
+ * What runs under an id now; undefined when nothing does, or only a zombie waiting to be reaped. Synchronous: the kernel
+ * answers from memory, and a trip through the thread pool takes many times as long.
+ */
+export function inspectProcess(pid: number): ProcessStatus | undefined {
+  try {
+    const startTicks = startTicksOf(pid);
+    if (startTicks === undefined) return undefined;
+    const uid = Number(/^Uid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? '-1');
+    return { pid, startTicks, argv: readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1), uid };
+  } catch (error) {
+    if (isGone(error)) return undefined;
+    throw error;
+  }
+}
+
+export function isRunning({ pid, startTicks }: ProcessIdentity): boolean {
+  try {
+    return startTicksOf(pid) === startTicks;
+  } catch (error) {
+    if (isGone(error)) return false;
+    throw error;
+  }
+}
+
+function startTicksOf(pid: number): string | undefined {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  // The name in brackets may itself hold brackets and blanks: fields count from the last one.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
+}
+
+const isGone = (error: unknown): boolean => ['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '');
+
+/** Sends a signal. @returns false when the process had ended. */
+export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals): boolean {
+  if (!isRunning(identity)) return false;
+  try {
+    process.kill(identity.pid, signal);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
+    throw error;
+  }
+}
