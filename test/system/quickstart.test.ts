@@ -18,6 +18,8 @@ function quickstart(...flags: readonly string[]): { readonly text: string; reado
 function quickstartAs(user: { readonly uid?: number; readonly gid?: number }, ...flags: readonly string[]): ReturnType<typeof quickstart> {
   const started = performance.now();
   const { status, stdout, stderr } = spawnSync(process.execPath, ['tools/quickstart/main.mjs', '--as-built', ...flags], {
+    // As under `ssh HOST sh < script`. No command may take this for a configuration.
+    input: 'the: rest: of a script\n',
     cwd: ROOT,
     env: { ...process.env, INCUS_QUICKSTART_DIR: dir, INCUS_QUICKSTART_PREFIX: PREFIX },
     encoding: 'utf8',

@@ -1,6 +1,6 @@
 /** Three members on one host, a container on each, and a leader that dies. */
 import { join } from 'node:path';
-import { ROOT, say, seconds, until } from './command.mjs';
+import { ROOT, say, seconds, until, SHOW_OUTPUT } from './command.mjs';
 import { failover } from './failover.mjs';
 import { importImage } from './image.mjs';
 import { MEMBERS, membersOf } from './members.mjs';
@@ -115,7 +115,7 @@ async function launch(daemons, image) {
   const absent = names.filter((name) => !states.has(name));
   if (absent.length > 0) say(`Launching unprivileged containers ${absent.join(', ')} from one image, wherever there is room`);
   for (const name of names) {
-    if (!states.has(name)) first.incus(['launch', image, name], { stdio: 'inherit' });
+    if (!states.has(name)) first.incus(['launch', image, name], { stdio: SHOW_OUTPUT });
     else if (states.get(name) !== 'RUNNING') first.incus(['start', name]);
   }
   const withoutAddress = () => first.lines(['list', '--format', 'csv', '--columns', '4']).filter((line) => !line.includes('eth0')).length;

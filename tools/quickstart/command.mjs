@@ -13,6 +13,12 @@ export const say = (text) => console.log(`\n==> ${text}`);
 export const seconds = (sinceMs) => `${((Date.now() - sinceMs) / 1000).toFixed(1)} s`;
 
 /**
+ * Without our standard input: `incus launch` would read a script or pipe there as the instance's configuration.
+ * @type {import('node:child_process').StdioOptions}
+ */
+export const SHOW_OUTPUT = ['ignore', 'inherit', 'inherit'];
+
+/**
  * Runs a program. If it fails, prints its output and exits, unless `mayFail` is set.
  * @param {string} program
  * @param {readonly string[]} args

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import { ROOT, run, until } from './command.mjs';
+import { ROOT, run, until, SHOW_OUTPUT } from './command.mjs';
 
 /**
  * @import { ClusterMember } from '@incus/api/cluster/cluster.js'
@@ -45,7 +45,7 @@ export class Daemon {
    */
   shown(args) {
     console.log(`$ incus ${args.join(' ')}`);
-    this.incus(args, { stdio: 'inherit' });
+    this.incus(args, { stdio: SHOW_OUTPUT });
   }
 
   /** @param {readonly string[]} args */

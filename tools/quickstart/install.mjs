@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BUILD_PACKAGES, ensurePackages, ensureSubordinateIds, RUN_PACKAGES } from '../debian.mjs';
 import { fetchRestic, isNewEnough, RESTIC_MIN } from '../restic.mjs';
-import { ROOT, run, say } from './command.mjs';
+import { ROOT, run, say, SHOW_OUTPUT } from './command.mjs';
 
 /** @param {import('./place.mjs').Place} place */
 export function install({ isReal }) {
@@ -17,7 +17,7 @@ export function install({ isReal }) {
   const stamp = join(ROOT, 'node_modules/.quickstart-lock');
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === lock) return;
   say('Installing npm packages (native ones are compiled: about two minutes)');
-  run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], { stdio: 'inherit' });
+  run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], { stdio: SHOW_OUTPUT });
   writeFileSync(stamp, lock);
 }
 
@@ -27,5 +27,5 @@ export function build() {
   const dirty = run('git', ['status', '--porcelain', '--', 'apps', 'libs', 'tools/build'], { mayFail: true }).stdout !== '';
   if (existsSync(bundle) && !dirty && statSync(bundle).mtimeMs / 1000 > Number(newest)) return;
   say('Building');
-  run('npm', ['run', '--silent', 'build'], { stdio: 'inherit' });
+  run('npm', ['run', '--silent', 'build'], { stdio: SHOW_OUTPUT });
 }

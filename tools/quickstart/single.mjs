@@ -1,6 +1,6 @@
 /** One daemon with one running container. */
 import { join } from 'node:path';
-import { ROOT, say, seconds, until } from './command.mjs';
+import { ROOT, say, seconds, until, SHOW_OUTPUT } from './command.mjs';
 import { Daemon } from './daemon.mjs';
 import { importImage } from './image.mjs';
 import { freeAddresses } from './loopback.mjs';
@@ -66,7 +66,7 @@ async function launch(daemon, image) {
   const state = show('s');
   if (state === 'RUNNING') return;
   say(state === '' ? `Launching an unprivileged container "${INSTANCE}"` : `Starting "${INSTANCE}" again`);
-  if (state === '') daemon.incus(['launch', image, INSTANCE], { stdio: 'inherit' });
+  if (state === '') daemon.incus(['launch', image, INSTANCE], { stdio: SHOW_OUTPUT });
   else daemon.incus(['start', INSTANCE]);
   if (daemon.isReal) await until(() => show('4') !== '', ADDRESS_MS);
 }
