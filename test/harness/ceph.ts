@@ -1,14 +1,15 @@
-import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { appendFileSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { hasProgram } from '../../tools/has-program.mjs';
 import { freePort } from '../fixtures/free-port.js';
 import { until } from '../fixtures/until.js';
 
-export const hasCeph = (): boolean => spawnSync('sh', ['-c', 'command -v ceph-mon && command -v ceph-osd && command -v rbd']).status === 0;
+export const hasCeph = (): boolean => ['ceph-mon', 'ceph-osd', 'rbd'].every(hasProgram);
 
 export interface CephOptions {
   /** Of this host. Clients learn it from the monitor, so a guest needs one that is not loopback. Default: loopback. */

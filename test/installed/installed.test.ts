@@ -1,8 +1,9 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { hasProgram } from '../../tools/has-program.mjs';
 import { builtPackages } from '../fixtures/debian-packages.js';
 import { debianImage, networkedBusyboxImage } from '../fixtures/images/images.js';
 import { describeIf } from '../fixtures/skip.js';
@@ -14,8 +15,7 @@ import { BootedSystem } from './booted-system.js';
  * released ones, rebooted, removed. INCUS_TEST_RELEASES names other releases than Debian 12.
  */
 const ROOT = join(import.meta.dirname, '../..');
-const has = (program: string): boolean => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
-const usable = process.getuid?.() === 0 && ['debootstrap', 'dpkg-shlibdeps', 'lxc-start'].every(has);
+const usable = process.getuid?.() === 0 && ['debootstrap', 'dpkg-shlibdeps', 'lxc-start'].every(hasProgram);
 const releases = (process.env['INCUS_TEST_RELEASES'] ?? 'bookworm').split(',');
 const script = (...args: readonly string[]): string[] =>
   execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n');

@@ -1,8 +1,9 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { hasProgram } from '../../tools/has-program.mjs';
 import { builtPackages } from '../fixtures/debian-packages.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { describeIf } from '../fixtures/skip.js';
@@ -14,8 +15,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const STOCK = join(process.env['INCUS_TEST_CACHE'] ?? '/var/cache/incus-ts-tests', 'backports/debs');
 const WANTED = /^(incus-base|incus-client|libcowsql0|libraft0)_/;
 const stock = existsSync(STOCK) ? readdirSync(STOCK).filter((name) => WANTED.test(name)) : [];
-const has = (program: string): boolean => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
-const isUsable = process.getuid?.() === 0 && stock.length === 4 && ['debootstrap', 'dpkg-shlibdeps', 'lxc-start'].every(has);
+const isUsable = process.getuid?.() === 0 && stock.length === 4 && ['debootstrap', 'dpkg-shlibdeps', 'lxc-start'].every(hasProgram);
 const script = (...args: readonly string[]): string[] =>
   execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n');
 

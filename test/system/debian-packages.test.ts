@@ -3,6 +3,7 @@ import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync }
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { hasProgram } from '../../tools/has-program.mjs';
 import { builtPackages } from '../fixtures/debian-packages.js';
 import { describeIf, testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
@@ -12,8 +13,7 @@ import { until } from '../fixtures/until.js';
  * memory, in a mount namespace that ends with the test. The daemon in it runs on fake drivers.
  */
 const ROOT = join(import.meta.dirname, '../..');
-const has = (program: string): boolean => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
-const usable = process.getuid?.() === 0 && ['apt-get', 'dpkg-shlibdeps', 'unshare'].every(has);
+const usable = process.getuid?.() === 0 && ['apt-get', 'dpkg-shlibdeps', 'unshare'].every(hasProgram);
 const stockPackages = join(process.env['INCUS_TEST_CACHE'] ?? '/var/cache/incus-ts-tests', 'backports/debs');
 const stockClientPackage = (existsSync(stockPackages) ? readdirSync(stockPackages) : []).find((name) => name.startsWith('incus-client_'));
 
