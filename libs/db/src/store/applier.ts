@@ -1,4 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
+import { requireFormat } from '@incus/base/stored-formats.js';
 import { type CapturedChange, createCapture, forgetCaptured, takeCaptured } from './capture.js';
 import { type Connection, isAboutState } from '../sqlite/connection.js';
 import { overtakenAgain } from './course.js';
@@ -10,7 +11,7 @@ import { STORE_RULES, type StoreRules } from './rules.js';
 import type { Commit, Revision } from './store.types.js';
 import { Tables } from './table-facts.js';
 import type { Tracer } from './trace.js';
-import { decodeCommand, type Outcome, type SchemaStep, type WriteSet } from './write-set.js';
+import { decodeCommand, formatOfCommand, type Outcome, type SchemaStep, type WriteSet } from './write-set.js';
 
 export type Verdict =
   /** Applied now. */
@@ -139,8 +140,10 @@ export class Applier {
   private one(bytes: Uint8Array, revision: Revision): Verdict {
     const command = decodeCommand(bytes);
     // Skipping the entry would make this replica differ from those of newer members.
-    if (command === undefined)
+    if (command === undefined) {
+      requireFormat('log-entry', formatOfCommand(bytes), 'An entry of the cluster log');
       throw new Fault('precondition', 'The cluster log holds an entry that this version cannot decode: start a newer version');
+    }
     return command.kind === 'schema' ? this.step(command, revision) : this.certify(command, revision);
   }
 

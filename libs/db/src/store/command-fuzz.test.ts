@@ -104,7 +104,8 @@ class Pair {
 
 const schemaSteps = (): Buffer[] => migrations.map(({ version }) => encodeCommand({ kind: 'schema', version, nowMs: 0 }));
 
-const UNDERSTOOD = /^(certified|conflict|repeated|forgotten|schema|schema-known|precondition: The cluster (log holds|moved to))/;
+const UNDERSTOOD =
+  /^(certified|conflict|repeated|forgotten|schema|schema-known|precondition: (The cluster (log holds|moved to)|An entry .* "log-entry"))/;
 
 function expectWords(pair: Pair, damaged: readonly Buffer[]): Map<string, number> {
   const said = new Map<string, number>();
@@ -118,6 +119,12 @@ function expectWords(pair: Pair, damaged: readonly Buffer[]): Map<string, number
   pair.expectSame(schemaSteps());
   return said;
 }
+
+test('a command of a newer version is refused by name', async () => {
+  const pair = await Pair.with([], 'newer');
+  expect(pair.give(Buffer.from('{"format":2}\n'))).toContain('has version 2 of the format "log-entry"');
+  await pair.close();
+});
 
 test('commands that end early are not understood, wherever they end', async () => {
   for (const command of commands)

@@ -77,6 +77,12 @@ export function decodeCommand(bytes: Uint8Array): StoreCommand | undefined {
   }
 }
 
+/** The version that a command records in its first field. Reads nothing else, because a newer version may have any shape. */
+export function formatOfCommand(bytes: Uint8Array): number | undefined {
+  const version = /^\{"format":([1-9]\d*)[,}]/.exec(Buffer.from(bytes.subarray(0, 24)).toString())?.[1];
+  return version === undefined ? undefined : Number(version);
+}
+
 function decode(bytes: Buffer): StoreCommand | undefined {
   const [head, outcome, trace] = linesOf(bytes);
   const fields = JSON.parse(head ?? '') as Record<string, unknown>;
