@@ -73,7 +73,7 @@ export const TEST_PACKAGES = [
 
 export const isRoot = () => process.getuid?.() === 0;
 export const isDebian = () => existsSync('/etc/debian_version') && spawnSync('apt-get', ['--version']).status === 0;
-const codename = () => /VERSION_CODENAME=(\w+)/.exec(osRelease())?.[1] ?? '';
+export const codename = () => /VERSION_CODENAME=(\w+)/.exec(osRelease())?.[1] ?? '';
 
 function osRelease() {
   return existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '';

@@ -24,7 +24,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { stockAgent, unpack as unpackForeign } from './debian.mjs';
+import { codename, stockAgent, unpack as unpackForeign } from './debian.mjs';
 import { packReproducibly } from './images/reproducible-tar.mjs';
 
 /** Raise this whenever the result changes. */
@@ -61,7 +61,8 @@ console.log(readFileSync(record, 'utf8').trim());
 
 /** @param {string} work */
 function make(work) {
-  const packages = isArm ? unpackArm(work) : unpack(work, [kernelPackage(), 'systemd-boot-efi']);
+  const hostHasPackages = !isArm && codename() === 'bookworm';
+  const packages = hostHasPackages ? unpack(work, [kernelPackage(), 'systemd-boot-efi']) : unpackBookworm(work);
   const kernel = join(work, 'vmlinuz');
   copyFileSync(fileIn(join(packages, 'boot'), 'vmlinuz-'), kernel);
   const initrd = makeInitrd(work, packages);
@@ -133,20 +134,22 @@ function unpack(work, packages) {
 }
 
 /**
+ * For a different architecture or distribution than the host's. The paths and addresses in this script are those of Debian 12.
  * @param {string} work
- * @returns The directory with the packages for arm64.
+ * @returns The directory with the files of the packages.
  */
-function unpackArm(work) {
+function unpackBookworm(work) {
+  const architecture = isArm ? 'arm64' : 'amd64';
   const [root, state] = [join(work, 'packages'), join(work, 'apt')];
   /** @param {readonly string[]} names @param {string} suite */
   const fetch = (names, suite) => {
-    if (!unpackForeign(names, { root, state, suites: [suite], architecture: 'arm64' }, console.error))
-      throw new Error(`no ${names} for arm64`);
+    if (!unpackForeign(names, { root, state, suites: [suite], architecture }, console.error))
+      throw new Error(`no ${names} for ${architecture}`);
   };
-  fetch(['linux-image-arm64', 'systemd-boot-efi', 'busybox-static'], 'bookworm');
-  const current = fileIn(join(state, 'debs'), 'linux-image-arm64_');
+  fetch([`linux-image-${architecture}`, 'systemd-boot-efi', ...(isArm ? ['busybox-static'] : [])], 'bookworm');
+  const current = fileIn(join(state, 'debs'), `linux-image-${architecture}_`);
   fetch([run('dpkg-deb', '--field', current, 'Depends').replace(/\s.*/s, '')], 'bookworm');
-  fetch(['incus-agent'], 'bookworm-backports');
+  if (isArm) fetch(['incus-agent'], 'bookworm-backports');
   rmSync(state, { recursive: true });
   return root;
 }
