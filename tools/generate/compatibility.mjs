@@ -44,7 +44,10 @@ const announcedOf70 = extensionsOf70.filter((name) => announced.includes(name));
 const withheld = extensionsOf70.filter((name) => !announced.includes(name));
 const additional = announced.filter((name) => !announcedOf70.includes(name));
 
-/** Written by `npm run test:storage`. @type {Record<string, { kernel: string, zfs: string, lvm: string, ceph: string }>} */
+/**
+ * Written by `npm run test:storage`.
+ * @type {Record<string, { date: string, cases: number, kernel: string, zfs: string, lvm: string, ceph: string }>}
+ */
 const testedPools = JSON.parse(readFileSync(join(root, 'test/storage/passed.generated.json'), 'utf8'));
 
 const text = `# Compatibility
@@ -79,12 +82,14 @@ ${readFileSync(join(import.meta.dirname, 'data/compatibility-notes.md'), 'utf8')
 
 ## Tested versions of ZFS, LVM and Ceph
 
-The storage driver suite, including its crash tests, last passed with these versions:
+Each row is the newest run in which the whole storage driver suite passed, including its crash tests. It does not cover later changes to the driver, or later cases.
 
 ${table(
-  ['Pools', 'Linux', 'Tools'],
-  Object.entries(testedPools).map(([kind, { kernel, zfs, lvm, ceph }]) => [
+  ['Pools', 'Date', 'Cases', 'Linux', 'Tools'],
+  Object.entries(testedPools).map(([kind, { date, cases, kernel, zfs, lvm, ceph }]) => [
     `\`${kind}\``,
+    date,
+    String(cases),
     kernel,
     kind === 'zfs' ? `ZFS ${zfs}` : kind.startsWith('ceph') ? `Ceph ${ceph}` : `LVM ${lvm}`,
   ]),
