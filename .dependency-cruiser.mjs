@@ -23,7 +23,7 @@ const orders = {
   'apps/console/src/pages':
     'login objects backups replication instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
-  'apps/incusd/src': `config access member http events operations warnings files web-pages networks storage buckets drivers images
+  'apps/incusd/src': `config access member http events operations warnings changes files web-pages networks storage buckets drivers images
     instances profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
     healing health support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
@@ -33,7 +33,7 @@ const orders = {
   'apps/incusd/src/health': 'facts checks',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
   'apps/incusd/src/identity': 'groups oidc openfga tokens browser',
-  'apps/incusd/src/instances': `core oci id-maps devices admission spec placement guest health-checks listing ports intents lifecycle update
+  'apps/incusd/src/instances': `core oci id-maps devices admission spec placement guest health-checks listing ports lifecycle update
     create rebuild exports snapshots migration startup recover logs access console exec files metadata nbd moments nvram debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations reconcile ovn address-sets acls forwards load-balancers peers
@@ -42,7 +42,7 @@ const orders = {
   'apps/incusd/src/storage': `core snapshots migration exports pools custom-volumes daemon-storage volume-files volume-snapshots
     volume-exports volume-copies volume-migration volume-listing dependents instance-volumes`,
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
-  'apps/incusd/src/instances/migration': 'live refresh server copy move',
+  'apps/incusd/src/instances/migration': 'ends live refresh server copy move',
   'libs/api/src': 'values filter host access images instances networks devices projects storage cluster server',
   'libs/client/src': 'resources web simplestreams',
   'libs/cluster/src': 'ports raft runtime etcd memory',
@@ -121,7 +121,7 @@ export default {
       severity: 'error',
       name: 'features do not import what puts the daemon together',
       from: { path: '^apps/incusd/src/[^/]+/', pathNot: '[.]test[.]ts$' },
-      to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order)[.]ts$' },
+      to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers)[.]ts$' },
     },
     {
       severity: 'error',

@@ -48,6 +48,7 @@ import { VolumeUpdateModule } from './instances/volume-update.module.js';
 import { BackupRepositoriesModule } from './backup-repositories/backup-repositories.module.js';
 import { ApplyModule } from './apply/apply.module.js';
 import { BucketsModule } from './buckets/buckets.module.js';
+import { ChangesModule } from './changes/changes.module.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -137,6 +138,6 @@ export const FEATURES = [
 @Module({})
 export class DaemonModule {
   static of(foundation: Foundation): DynamicModule {
-    return { module: DaemonModule, imports: [FoundationModule.of(foundation), StorageCoreModule, ...FEATURES] };
+    return { module: DaemonModule, imports: [FoundationModule.of(foundation), ChangesModule, StorageCoreModule, ...FEATURES] };
   }
 }

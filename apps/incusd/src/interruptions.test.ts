@@ -210,7 +210,7 @@ function everything(): string[] {
       .filter(({ name }) => !['warnings', 'commits', 'sqlite_sequence', 'operations', 'id_blocks', 'refusals', 'audit_log'].includes(name))
       .map(({ name }) => `${name}: ${view.get<{ count: number }>(`SELECT count(*) AS count FROM "${name}"`)?.count ?? 0}`),
   );
-  return [...files, ...rows, ...slice.local.volumeIntents().map((intent) => JSON.stringify(intent))].sort();
+  return [...files, ...rows, ...slice.local.journal.list().map((intent) => JSON.stringify(intent))].sort();
 }
 
 type Interruption = 'failure' | 'crash';
@@ -247,7 +247,7 @@ async function round(names: readonly string[], step: number, by: Interruption): 
     await slice.crash();
     await start(slice.dir);
     // Moves are settled while the daemon already serves.
-    await until(() => slice.local.volumeIntents().length === 0, 10_000, 'the start to finish what was interrupted');
+    await until(() => slice.local.journal.list().length === 0, 10_000, 'the start to finish what was interrupted');
   }
   await Promise.all(
     under.map(async ({ one, name, at }) => {

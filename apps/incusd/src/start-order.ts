@@ -38,8 +38,7 @@ import { InstanceExportKind } from './instances/exports/instance-export-kind.js'
 import { HealthMonitor } from './instances/health-checks/health-monitor.js';
 import { UnhealthyRestarts } from './instances/lifecycle/unhealthy-restarts.js';
 import { InstanceAutostart } from './instances/startup/instance-autostart.js';
-import { RunningRebuild } from './instances/rebuild/running-rebuild.js';
-import { InterruptedTrials } from './instances/startup/interrupted-trials.js';
+import { InterruptedUpdates } from './instances/startup/interrupted-updates.js';
 import { InstanceRecovery } from './instances/startup/instance-recovery.js';
 import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-kind.js';
 import { Lifecycle, LifecycleOf, type StopRequest } from './lifecycle.js';
@@ -67,8 +66,6 @@ import { HeldVolumes } from './storage/custom-volumes/held-volumes.js';
 import { RemoteVolumesReconciler } from './storage/custom-volumes/remote-volumes.reconciler.js';
 import { PoolMounts } from './storage/pools/pool-mounts.js';
 import { VolumeFiles } from './storage/volume-files/volume-files.js';
-import { UnfinishedRemovals } from './storage/custom-volumes/unfinished-removals.js';
-import { VolumeRecovery } from './storage/custom-volumes/volume-recovery.js';
 import { VolumeExportKind } from './storage/volume-exports/volume-export-kind.js';
 import { UsageRecorder } from './usage-history/usage-recorder.js';
 import { UsageSweeper } from './usage-history/usage-sweeper.js';
@@ -92,10 +89,15 @@ import { BackupScheduler } from './backup-repositories/backup-scheduler.js';
 import { ResticRunner } from './backup-repositories/core/restic-runner.js';
 import { BucketExportKind } from './buckets/exports/bucket-export-kind.js';
 import { GatewayExportSweeper } from './buckets/exports/gateway-export-sweeper.js';
-import { GatewayIntents } from './buckets/core/gateway-intents.js';
-import { LocalBucketStorage } from './buckets/core/local-bucket-storage.js';
 import { OpenBuckets } from './buckets/core/open-buckets.js';
 import { BUCKETS_ADDRESS, S3Listener } from './buckets/s3/s3-listener.js';
+import { GatewayRecovery } from './buckets/core/gateway-recovery.js';
+import { Journal } from './changes/journal.js';
+import { Recovery } from './changes/recovery.js';
+import { MoveEnds } from './instances/migration/ends/move-ends.js';
+import { recordHandlers } from './record-handlers.js';
+import { VOLUME_RECORDS } from './storage/custom-volumes/volume-handlers.js';
+import { InstanceLinks } from './storage/instance-volumes/instance-links.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -138,6 +140,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const dns = nest.get(DnsServer);
   const bgp = nest.get(BgpSpeaker);
   const snapshots = nest.get(SnapshotScheduler);
+  const [journal, recovery] = [nest.get(Journal), nest.get(Recovery)];
   const rebalancer = nest.get(RebalanceScheduler);
   return [
     nest.get(LeaseKeeper),
@@ -157,17 +160,18 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     // Early, because the first `GET /1.0` needs the same probes.
     { start: () => void autostart.warnOfObstacles().catch(logFailure('could not probe the instance drivers')) },
 
+    { start: () => recovery.register(recordHandlers(nest)) },
+    { start: () => nest.get(InterruptedUpdates).expect(journal.list('instance-update')) },
     nest.get(Patches),
     nest.get(PoolMounts),
     nest.get(PoolsReconciler),
-    nest.get(VolumeRecovery),
-    nest.get(UnfinishedRemovals),
+    { start: () => recovery.ofKinds(...VOLUME_RECORDS) },
     nest.get(HeldVolumes),
     nest.get(RemoteVolumesReconciler),
     nest.get(DaemonStorageService),
     nest.get(OpenBuckets),
-    nest.get(LocalBucketStorage),
-    nest.get(GatewayIntents),
+    { start: () => recovery.ofKinds('bucket-creation') },
+    { start: () => nest.get(GatewayRecovery).start(journal, recovery) },
     nest.get(GatewayExportSweeper),
     // Early, because a backup repository may be in a bucket of this server.
     {
@@ -184,12 +188,14 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ForwardingWatch),
     nest.get(UplinkWatch),
 
+    { start: () => nest.get(InstanceLinks).removeHalfMade() },
+    nest.get(InstanceRecovery),
+    nest.get(MoveEnds),
+    { stop: () => recovery.stop() },
     {
       start: () => backups.start([nest.get(VolumeExportKind), nest.get(InstanceExportKind), nest.get(BucketExportKind)]),
       stop: () => backups.stop(),
     },
-    nest.get(InstanceRecovery),
-    nest.get(RunningRebuild),
     nest.get(HealthMonitor),
     nest.get(Handovers),
     nest.get(SharedInstances),
@@ -260,7 +266,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(HealingService),
     nest.get(SilentPools),
     nest.get(OperationHistory),
-    { start: () => nest.get(InterruptedTrials).startAgain(lifecycle.stopping) },
+    { start: () => nest.get(InterruptedUpdates).startAgain(lifecycle.stopping) },
     { start: () => nest.get(LatePools).start(lifecycle.stopping) },
     {
       start: () =>

@@ -9,8 +9,7 @@ import { BucketKeysService } from './bucket-keys.service.js';
 import { BucketCreation } from './core/bucket-creation.js';
 import { BucketStorages } from './core/bucket-storages.js';
 import { GatewayBucketStorage } from './core/gateway-bucket-storage.js';
-import { GatewayIntents } from './core/gateway-intents.js';
-import { GatewaySettlement } from './core/gateway-settlement.js';
+import { GatewayRecovery } from './core/gateway-recovery.js';
 import { LocalBucketStorage } from './core/local-bucket-storage.js';
 import { LocalBuckets } from './core/local-buckets.js';
 import { OpenBuckets } from './core/open-buckets.js';
@@ -18,6 +17,7 @@ import { S3Listener } from './s3/s3-listener.js';
 import { S3Requests } from './s3/s3-requests.js';
 import { StorageBucketsController } from './storage-buckets.controller.js';
 import { StorageBucketsService } from './storage-buckets.service.js';
+import { BucketLocks } from './core/bucket-locks.js';
 
 @Module({
   controllers: [StorageBucketsController, BucketKeysController, BucketExportsController],
@@ -25,8 +25,8 @@ import { StorageBucketsService } from './storage-buckets.service.js';
     OpenBuckets,
     LocalBuckets,
     LocalBucketStorage,
-    GatewaySettlement,
-    GatewayIntents,
+    GatewayRecovery,
+    BucketLocks,
     GatewayBucketStorage,
     BucketStorages,
     BucketCreation,

@@ -75,7 +75,7 @@ export class StorageBucketsService {
     };
     const found = await this.store.read((view) => this.find(view, caller, named));
     const storage = this.storages.of(found.pool);
-    await storage.inTurn(found, async () => {
+    await storage.locked(found, async () => {
       const { bucket, put } = await this.store.read(checked);
       await storage.update(bucket, put.config, () =>
         this.store.transaction(async (tx) => {
@@ -90,7 +90,7 @@ export class StorageBucketsService {
   async remove(caller: Caller, named: NamedBucket): Promise<void> {
     const found = await this.store.read((view) => this.find(view, caller, named));
     const storage = this.storages.of(found.pool);
-    await storage.inTurn(found, async () => {
+    await storage.locked(found, async () => {
       const bucket = await this.store.read((view) => this.find(view, caller, named));
       await storage.remove(bucket, () =>
         this.store.transaction(async (tx) => {

@@ -362,10 +362,10 @@ test('a start removes the data of an interrupted creation or deletion, and keeps
   const s3 = await create('committed');
   await s3.ask('PUT', '/committed/k', 'x');
   mkdirSync(volumeOf('halfway'));
-  for (const name of ['committed', 'halfway']) slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name, type: 'bucket' }, {});
+  for (const name of ['committed', 'halfway']) slice.leaveRecord({ pool: 'pool', project: 'default', name, type: 'bucket' }, {});
   await slice.stop();
   slice = await DaemonSlice.start(slice.dir);
-  expect([(await s3.ask('GET', '/committed/k')).status, existsSync(volumeOf('halfway')), slice.local.volumeIntents()]).toEqual([
+  expect([(await s3.ask('GET', '/committed/k')).status, existsSync(volumeOf('halfway')), slice.local.journal.list()]).toEqual([
     200,
     false,
     [],

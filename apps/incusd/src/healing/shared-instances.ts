@@ -9,7 +9,7 @@ import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
 import { endFormerGuest } from '../replication/core/former-guest.js';
 import { InstanceVolumes } from '../storage/instance-volumes/instance-volumes.port.js';
-import { Retries } from '../storage/core/retries.js';
+import { Retries } from '../retries.js';
 import { StoreOf } from '../store.port.js';
 
 /**

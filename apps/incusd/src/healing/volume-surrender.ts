@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments.js';
@@ -13,7 +13,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { DaemonVolumes } from '../storage/custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { refOf } from '../storage/core/volume-names.js';
-import { VolumeTurns } from '../storage/custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../store.port.js';
 
 const ROUND_MS = 2_000;
@@ -32,7 +32,7 @@ export class VolumeSurrender {
   private endRounds = (): void => undefined;
   /** IDs of volumes. One may wait long for its turn, which must not delay the others. */
   private readonly underway = new Set<number>();
-  private readonly lanes = new KeyedTurns();
+  private readonly lanes = new Locks();
   private isStopped = false;
 
   constructor(
@@ -40,7 +40,7 @@ export class VolumeSurrender {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Settings { paths }: Settings,
     @Log private readonly log: Log,
@@ -84,7 +84,11 @@ export class VolumeSurrender {
       const isInUse = (): boolean =>
         this.daemonVolumes.isExactly(volume) ||
         this.store.readNow((view) => attachmentsOf(view, volume)).some(({ instance }) => this.runtime.isRunning(instance.id));
-      if (!isInUse()) await this.turns.run(volume, () => this.followLease(volume, isInUse), this.isExpired ? { urgent: 'attach' } : {});
+      if (!isInUse())
+        await this.turns.run(volume, () => this.followLease(volume, isInUse), {
+          givesUp: true,
+          ...(this.isExpired ? { urgent: 'attach' } : {}),
+        });
       return;
     }
     const id = this.store.readNow((view) => findInstance(view, volume.project, volume.name))?.id;

@@ -2,7 +2,7 @@ import { chmod, mkdtemp, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { Settings } from '../config/settings.js';
 import { DaemonFolders } from '../storage/core/daemon-folders.js';
@@ -25,7 +25,7 @@ const BUILD_PREFIX = 'incus_build_';
  */
 @Injectable()
 export class ImageFileStore {
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     @Settings private readonly settings: Settings,

@@ -18,7 +18,6 @@ import { InstanceAclsReconciler } from './update/instance-acls.reconciler.js';
 import { InstanceImportService } from './exports/instance-import.service.js';
 import { ImportPlanner } from './exports/import-planner.js';
 import { DescriptionKeeper } from './exports/description-keeper.js';
-import { ExportSettlement } from './exports/export-settlement.js';
 import { InstanceExportsController } from './exports/instance-exports.controller.js';
 import { InstanceExportKind } from './exports/instance-export-kind.js';
 import { InstanceExportsService } from './exports/instance-exports.service.js';
@@ -57,7 +56,6 @@ import { InstanceMover } from './core/instance-move.port.js';
 import { PlacementFacts } from './core/placement-facts.js';
 import { PlacementScriptlet } from './placement/placement-scriptlet.js';
 import { StartScriptlet } from './lifecycle/start-scriptlet.js';
-import { InstancePlaces } from './intents/instance-places.js';
 import { MovePlacement } from './placement/move-placement.js';
 import { PlacementClaims } from './placement/placement-claims.js';
 import { PlacementClaimsController } from './placement/placement-claims.controller.js';
@@ -73,7 +71,7 @@ import { InstanceStopService } from './lifecycle/instance-stop.service.js';
 import { MaintenancePower } from './lifecycle/maintenance-power.service.js';
 import { PowerMachine } from './lifecycle/power-machine.js';
 import { PowerOperations } from './lifecycle/power-operations.service.js';
-import { PowerTurns } from './lifecycle/power-turns.js';
+import { PowerQueue } from './lifecycle/power-queue.js';
 import { StopRecords } from './lifecycle/stop-records.js';
 import { GuestBoot } from './lifecycle/start/guest-boot.js';
 import { HostPreparation } from './lifecycle/start/host-preparation.js';
@@ -81,7 +79,6 @@ import { StartChecks } from './lifecycle/start/start-checks.js';
 import { StartRecords } from './lifecycle/start/start-records.js';
 import { InstanceRecovery } from './startup/instance-recovery.js';
 import { DriverReports } from './startup/driver-reports.js';
-import { InterruptedChanges } from './startup/interrupted-changes.js';
 import { GuestDiscovery } from './startup/guest-discovery.js';
 import { InstanceAutostart } from './startup/instance-autostart.js';
 import { InstanceRuntime } from './core/instance-runtime.js';
@@ -121,7 +118,7 @@ import { IncomingVolumes } from './migration/move/incoming-volumes.js';
 import { MoveArrival } from './migration/move/move-arrival.js';
 import { MoveRequests } from './migration/move/move-requests.js';
 import { MoveReception } from './migration/move/move-reception.service.js';
-import { MoveSettlement } from './intents/move-settlement.js';
+import { MoveEnds } from './migration/ends/move-ends.js';
 import { PendingNames } from './core/pending-names.js';
 import { InstanceMetadataController } from './metadata/instance-metadata.controller.js';
 import { InstanceMetadataService } from './metadata/instance-metadata.service.js';
@@ -131,7 +128,6 @@ import { InstanceSnapshotKind } from './snapshots/instance-snapshot-kind.js';
 import { InstanceSnapshotsController } from './snapshots/instance-snapshots.controller.js';
 import { InstanceSnapshotsService } from './snapshots/instance-snapshots.service.js';
 import { RunningCopies } from './snapshots/running-copies.js';
-import { SnapshotRecovery } from './intents/snapshot-recovery.js';
 import { ScheduledStartupSnapshots } from './snapshots/startup-snapshots.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
 import { RestorePlanner } from './snapshots/restore-planner.js';
@@ -163,10 +159,11 @@ import { ImageUpdatesController } from './rebuild/image-updates.controller.js';
 import { ImageUpdates } from './rebuild/image-updates.service.js';
 import { RunningRebuild } from './rebuild/running-rebuild.js';
 import { TrialRuns } from './rebuild/trial-runs.js';
-import { InterruptedTrials } from './startup/interrupted-trials.js';
+import { InterruptedUpdates } from './startup/interrupted-updates.js';
 import { RebuildWriter } from './rebuild/rebuild-writer.js';
 import { RecoveryWriter } from './recover/recovery-writer.js';
 import { RemotePower } from './lifecycle/remote-power.js';
+import { InstanceHandlers } from './startup/instance-handlers.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -196,7 +193,6 @@ import { RemotePower } from './lifecycle/remote-power.js';
     InstanceAclsReconciler,
     InstanceImportService,
     ImportPlanner,
-    ExportSettlement,
     DescriptionKeeper,
     PoolScan,
     RecoverService,
@@ -257,7 +253,7 @@ import { RemotePower } from './lifecycle/remote-power.js';
     ImageUpdates,
     RunningRebuild,
     TrialRuns,
-    InterruptedTrials,
+    InterruptedUpdates,
     RebuildWriter,
     MemberCopies,
     MigrationSinkService,
@@ -274,7 +270,7 @@ import { RemotePower } from './lifecycle/remote-power.js';
     MoveArrival,
     MoveReception,
     MoveRequests,
-    MoveSettlement,
+    MoveEnds,
     InstancePlacement,
     MovePlacement,
     PlacementClaims,
@@ -291,7 +287,7 @@ import { RemotePower } from './lifecycle/remote-power.js';
     PowerMachine,
     PowerOperations,
     RemotePower,
-    PowerTurns,
+    PowerQueue,
     StopRecords,
     GuestBoot,
     HostPreparation,
@@ -306,7 +302,7 @@ import { RemotePower } from './lifecycle/remote-power.js';
     InstanceRecovery,
     DriverReports,
     GuestDiscovery,
-    InterruptedChanges,
+    InstanceHandlers,
     InstanceAutostart,
     InstanceRuntime,
     InstanceStateService,
@@ -321,8 +317,6 @@ import { RemotePower } from './lifecycle/remote-power.js';
     StartScriptlet,
     ProfileRollout,
     RunningCopies,
-    SnapshotRecovery,
-    InstancePlaces,
     SnapshotRestoreService,
     RestorePlanner,
     SnapshotRollback,
@@ -377,7 +371,7 @@ import { RemotePower } from './lifecycle/remote-power.js';
     MovePlanner,
     MoveRecords,
     MoveRestarts,
-    MoveSettlement,
+    MoveEnds,
   ],
 })
 export class InstancesModule {

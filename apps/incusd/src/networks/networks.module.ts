@@ -38,7 +38,7 @@ import { LoadBalancersService } from './load-balancers/load-balancers.service.js
 import { NetworkPeersController } from './peers/network-peers.controller.js';
 import { NetworkPeersService } from './peers/network-peers.service.js';
 import { NetworksHere } from './state/networks-here.js';
-import { NetworkTurns } from './state/network-turns.js';
+import { NetworkLock } from './state/network-lock.js';
 import { NetworksController } from './networks.controller.js';
 import { NetworksReconciler } from './reconcile/networks.reconciler.js';
 import { NetworkApplier } from './reconcile/network-applier.js';
@@ -143,7 +143,7 @@ export const networkDriversProvider = {
     ZoneAnswers,
     ZoneContent,
     NetworksHere,
-    NetworkTurns,
+    NetworkLock,
     NetworkZonesService,
     NetworksReconciler,
     NetworkApplier,

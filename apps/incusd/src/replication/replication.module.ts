@@ -5,7 +5,7 @@ import { OperationsModule } from '../operations/operations.module.js';
 import { ReplicationController } from './replication.controller.js';
 import { ReplicaErrors } from './core/replica-errors.js';
 import { ReplicaSweeper } from './core/replica-sweeper.js';
-import { ReplicaTurns } from './core/replica-turns.js';
+import { ReplicaLocks } from './core/replica-locks.js';
 import { Spares } from './core/spares.js';
 import { Demotion } from './holding/demotion.js';
 import { Promotion } from './holding/promotion.js';
@@ -35,7 +35,7 @@ import { ReplicationScheduler } from './sending/replication-scheduler.js';
   providers: [
     ReplicaErrors,
     ReplicaSweeper,
-    ReplicaTurns,
+    ReplicaLocks,
     Spares,
     Demotion,
     Promotion,

@@ -7,7 +7,6 @@ import { Exports } from './exports/exports.js';
 import { StreamedExports } from './exports/streamed-exports.js';
 import { Uploads } from './exports/uploads.js';
 import { DaemonFolders } from './core/daemon-folders.js';
-import { IntentLog } from './core/intent-log.js';
 import { Migrations } from './migration/migrations.js';
 import { SnapshotScheduler } from './snapshots/snapshot-scheduler.js';
 import { SnapshotSweeper } from './snapshots/snapshot-sweeper.js';
@@ -15,7 +14,6 @@ import { Snapshots } from './snapshots/snapshots.js';
 
 const shared = [
   DaemonFolders,
-  IntentLog,
   ExportFiles,
   Exports,
   StreamedExports,

@@ -50,10 +50,7 @@ import { VolumeFiles } from './volume-files/volume-files.js';
 import { VolumeMovePlanner } from './volume-copies/volume-move-planner.js';
 import { VolumeMover } from './volume-copies/volume-mover.js';
 import { VolumeMoveService } from './volume-copies/volume-move.service.js';
-import { VolumeNotes } from './custom-volumes/volume-notes.js';
-import { UnfinishedRemovals } from './custom-volumes/unfinished-removals.js';
-import { VolumeRecovery } from './custom-volumes/volume-recovery.js';
-import { VolumeTurns } from './custom-volumes/volume-turns.js';
+import { VolumeLocks } from './custom-volumes/volume-locks.js';
 import { ForeignObjects } from './core/foreign-objects.port.js';
 import { ForeignObjectsService } from './pools/foreign-objects.service.js';
 import { VolumeRebuildController } from './custom-volumes/volume-rebuild.controller.js';
@@ -65,10 +62,11 @@ import { DependentMoves } from './dependents/dependent-moves.js';
 import { DependentRemoval } from './dependents/dependent-removal.js';
 import { DependentRestores } from './dependents/dependent-restores.js';
 import { DependentSnapshots } from './dependents/dependent-snapshots.js';
-import { DependentTurns } from './dependents/dependent-turns.js';
+import { DependentLocks } from './dependents/dependent-locks.js';
 import { RemoteVolumesReconciler } from './custom-volumes/remote-volumes.reconciler.js';
 import { RemoteVolumeCopies } from './volume-migration/remote-volume-copies.js';
 import { MemberVolumeCopies } from './volume-migration/member-volume-copies.js';
+import { VolumeHandlers } from './custom-volumes/volume-handlers.js';
 
 export const storageDriversProvider = {
   provide: StorageDriversOf.token,
@@ -99,7 +97,7 @@ const dependents = [
   DependentRemoval,
   DependentRestores,
   DependentSnapshots,
-  DependentTurns,
+  DependentLocks,
 ];
 
 /** Global: what the daemon is built on needs facts about its pools, and nearly every feature keeps something in them. */
@@ -128,10 +126,8 @@ const dependents = [
     StorageVolumesService,
     DaemonVolumes,
     DaemonStorageService,
-    UnfinishedRemovals,
-    VolumeRecovery,
-    VolumeTurns,
-    VolumeNotes,
+    VolumeHandlers,
+    VolumeLocks,
     VolumeCopyService,
     VolumeMovePlanner,
     VolumeMover,
@@ -171,9 +167,9 @@ const dependents = [
     VolumeSnapshotKind,
     VolumeFiles,
     VolumeImportService,
-    VolumeRecovery,
+    VolumeHandlers,
     VolumeSnapshotsService,
-    VolumeTurns,
+    VolumeLocks,
     HeldVolumes,
     RemoteVolumesReconciler,
     KnownPools,

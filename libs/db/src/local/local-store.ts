@@ -4,6 +4,7 @@ import { Connection } from '../sqlite/connection.js';
 import type { LogPeer } from '@incus/cluster/ports/replicated-log.js';
 import { migrate, type Migration } from '../migrations/migrate.js';
 import { beforeJoin, JOIN_TABLE, type JoinNote, readJoinNote, writeJoinNote } from './join-note.js';
+import { JournalTable } from './journal-table.js';
 
 /** Every new step needs `awaitsSchema`: the previous release does not open a database with a step that it does not know. */
 const migrations: readonly Migration[] = [
@@ -88,37 +89,6 @@ export function storedLogFolder(path: string): string {
   }
 }
 
-/** A volume that something is being done to. */
-export interface VolumeIntent {
-  readonly pool: string;
-  readonly project: string;
-  readonly name: string;
-  readonly type: string;
-}
-
-/**
- * What is being done, and so what the next start must look at:
- * - `presence`: the directory appears or disappears. It belongs there if and only if its row exists.
- * - `rename`: the directory gets the name in `value`. It belongs where the row is.
- * - `restore`: the content is replaced. The new one is right if the row has the generation in `value`, else the old one.
- * - `freeze`: the instance's processes were frozen for the time of a copy, and must run again.
- * - `departure`: the instance is on its way to another member or pool. It belongs here if and only if the instance's row says so.
- * - `arrival`: the instance is on its way to here. The move that `value` names is called off, or over; then as `departure`.
- * - `clear`: it holds a copy of what the daemon keeps elsewhere, and is emptied unless the daemon uses it.
- */
-export type VolumeIntentKind = 'presence' | 'rename' | 'restore' | 'freeze' | 'departure' | 'arrival' | 'clear';
-
-export interface IntentDetail {
-  readonly kind: VolumeIntentKind;
-  /** The snapshot that it is about; empty: the volume itself. */
-  readonly snapshot: string;
-  readonly value: string;
-}
-
-export interface NotedIntent extends VolumeIntent, IntentDetail {}
-
-const PRESENCE: IntentDetail = { kind: 'presence', snapshot: '', value: '' };
-
 /** A member of the log, as `raft_nodes` has it. */
 export interface RaftNode {
   /** Of its row in `nodes`. */
@@ -177,18 +147,18 @@ function writeRaftNodes(connection: Connection, nodes: readonly RaftNode[]): voi
 /** What belongs to this member alone and is never replicated: its addresses, its certificate, its place in the log. */
 export class LocalStore {
   private knownConfig: Readonly<Record<string, string>> | undefined;
+  readonly journal: JournalTable;
 
   private constructor(
     readonly connection: Connection,
     private readonly steps: readonly Migration[],
-  ) {}
+  ) {
+    this.journal = new JournalTable(connection);
+  }
 
   /** @param later For tests: the steps of a successor. */
   static open(path: string, nowMs: number, later: readonly Migration[] = []): LocalStore {
     const connection = Connection.open(path, { readonly: false });
-    // Notes about volumes are written before and after every creation; they need to survive a crash of the daemon, and
-    // after a power cut the directory they speak of is as likely gone. What must survive that is checkpointed.
-    connection.raw.pragma('synchronous = NORMAL');
     const isNew = connection.get("SELECT 1 FROM sqlite_schema WHERE name = 'patches'") === undefined;
     const local = new LocalStore(connection, [...migrations, ...later]);
     migrate(connection, local.steps, nowMs);
@@ -366,48 +336,6 @@ export class LocalStore {
       else
         connection.run('INSERT INTO config (key, value) VALUES (?, ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value', key, value);
     }
-  }
-
-  /**
-   * Notes what is about to happen to a volume. As long as the note stands, the next start knows what a crash left behind,
-   * and that a directory without a row in the database is not an instance to be recovered.
-   */
-  noteVolumeIntent(volume: VolumeIntent, detail: Partial<IntentDetail> = {}): void {
-    const { kind, snapshot, value } = { ...PRESENCE, ...detail };
-    this.connection.run(
-      'INSERT OR REPLACE INTO volume_intents (pool, project, name, type, kind, snapshot, value) VALUES (?, ?, ?, ?, ?, ?, ?)',
-      volume.pool,
-      volume.project,
-      volume.name,
-      volume.type,
-      kind,
-      snapshot,
-      value,
-    );
-  }
-
-  clearVolumeIntent(volume: VolumeIntent, detail: Partial<IntentDetail> = {}): void {
-    const { kind, snapshot } = { ...PRESENCE, ...detail };
-    this.connection.run(
-      'DELETE FROM volume_intents WHERE pool = ? AND project = ? AND name = ? AND type = ? AND kind = ? AND snapshot = ?',
-      volume.pool,
-      volume.project,
-      volume.name,
-      volume.type,
-      kind,
-      snapshot,
-    );
-  }
-
-  /** Whether something of this kind is noted of a volume, in whichever pool. */
-  hasVolumeIntent({ project, name }: Pick<VolumeIntent, 'project' | 'name'>, kind: VolumeIntentKind): boolean {
-    return (
-      this.connection.get('SELECT 1 FROM volume_intents WHERE project = ? AND name = ? AND kind = ?', project, name, kind) !== undefined
-    );
-  }
-
-  volumeIntents(): NotedIntent[] {
-    return this.connection.all<NotedIntent>('SELECT pool, project, name, type, kind, snapshot, value FROM volume_intents');
   }
 
   /** Everything that changes the configuration ends with it. */

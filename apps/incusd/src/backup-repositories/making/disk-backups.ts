@@ -3,7 +3,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invariant } from '@incus/base/invariant.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
@@ -37,7 +37,7 @@ interface Reading {
 /** Backs up VMs and the custom volumes that are disks. For each, this member keeps the list of its blocks at the last backup. */
 @Injectable()
 export class DiskBackups {
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     @StoreOf private readonly store: Store,

@@ -6,7 +6,7 @@ import type { Caller } from '../../access/caller.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { InstanceSnapshotKind } from '../../instances/snapshots/instance-snapshot-kind.js';
 import { RunningCopies } from '../../instances/snapshots/running-copies.js';
-import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
 import type { Subject } from '../core/subjects.js';
 
@@ -16,7 +16,7 @@ export class SubjectHolds {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceSnapshotKind) private readonly instanceTurns: InstanceSnapshotKind,
-    @Inject(VolumeTurns) private readonly volumeTurns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly volumeTurns: VolumeLocks,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(RunningCopies) private readonly copies: RunningCopies,
   ) {}

@@ -60,7 +60,7 @@ export class BucketCreation {
   /** The data comes first and the rows last, so that a bucket exists completely or not at all. */
   create(caller: Caller, bucket: NewBucket, content: BucketContent, signal: AbortSignal): Promise<void> {
     const storage = this.storages.of(bucket.pool);
-    return storage.inTurn(bucket, async () => {
+    return storage.locked(bucket, async () => {
       await this.store.read((view) => admitNewBucket(view, bucket));
       const { driver, spec } = this.mounts.usable(bucket.pool);
       await storage.create(bucket, content, signal, async (keys) => {

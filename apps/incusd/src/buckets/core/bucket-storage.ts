@@ -38,7 +38,7 @@ export interface BucketStorage {
   /** @throws Fault `invalid` */
   validate(bucket: Omit<BucketSpec, 'project'>): void;
   /** Serializes the changes of a bucket on this member. First completes what an earlier failure has left. */
-  inTurn<T>(bucket: BucketName, work: () => Promise<T>): Promise<T>;
+  locked<T>(bucket: BucketName, work: () => Promise<T>): Promise<T>;
   /** Call it in turn. @param insertRows Gets the keys with their final credentials. */
   create(
     bucket: BucketSpec,

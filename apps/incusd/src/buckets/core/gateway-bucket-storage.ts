@@ -6,13 +6,16 @@ import { type BucketName, type BucketRecord, getBucketById } from '@incus/db/rep
 import type { Store } from '@incus/db/store/store.js';
 import { sizeOf, validateVolumeConfig } from '@incus/drivers/storage/config/volume-config.js';
 import type { GatewayBuckets, StoredBucket } from '@incus/drivers/storage/contract/buckets.js';
+import { Fault } from '@incus/base/fault.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { completedKey } from './bucket-checks.js';
 import type { BucketContent, BucketSpec, BucketStorage, Commit, KeyChange } from './bucket-storage.js';
-import { GatewayIntents } from './gateway-intents.js';
 import { fromGateway, toGateway } from './gateway-objects.js';
-import { accessKeyTaken, bucketsOf, storedBucket } from './gateway-settlement.js';
+import { accessKeyTaken, bucketsOf, storedBucket } from './gateway-recovery.js';
+import { ChangeRunner, isUnknownOutcome } from '../../changes/change-runner.js';
+import type { GatewayChange } from '../../changes/records.js';
+import { BucketLocks } from './bucket-locks.js';
 
 interface Gateway {
   readonly buckets: GatewayBuckets;
@@ -27,15 +30,16 @@ export class GatewayBucketStorage implements BucketStorage {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(GatewayIntents) private readonly intents: GatewayIntents,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
+    @Inject(BucketLocks) private readonly locks: BucketLocks,
   ) {}
 
   validate({ name, config }: Omit<BucketSpec, 'project'>): void {
     validateVolumeConfig('bucket', 'filesystem', config, name);
   }
 
-  inTurn<T>(bucket: BucketName, work: () => Promise<T>): Promise<T> {
-    return this.intents.inTurn(bucket, work);
+  locked<T>(bucket: BucketName, work: () => Promise<T>): Promise<T> {
+    return this.locks.run(bucket, work);
   }
 
   /** The keys come last, so that no client writes before the quota is set. */
@@ -49,7 +53,7 @@ export class GatewayBucketStorage implements BucketStorage {
     const { buckets, driver, config } = gateway;
     const [name, mark, bytes] = [bucket.name, randomUUID(), sizeOf(bucket.config)];
     await buckets.requireFree(config, name);
-    await this.intents.run(bucket, { change: 'creation', mark, driver, config }, async () => {
+    await this.change(bucket, { change: 'creation', mark, driver, config }, async () => {
       await buckets.create(config, { name, mark }, objects && toGateway(objects), signal);
       if (bytes !== undefined) await buckets.setQuota(config, { name, accessKeys: [] }, bytes);
       await insertRows(await grantAll(gateway, name, keys, signal));
@@ -60,7 +64,7 @@ export class GatewayBucketStorage implements BucketStorage {
     if (sizeOf(wanted) === sizeOf(bucket.config)) return commit();
     const { buckets, config } = this.gatewayOf(bucket);
     const stored = await this.stored(bucket);
-    await this.intents.run(bucket, { change: 'quota', id: bucket.id }, async () => {
+    await this.change(bucket, { change: 'quota', id: bucket.id }, async () => {
       await buckets.setQuota(config, stored, sizeOf(wanted));
       await commit();
     });
@@ -74,12 +78,12 @@ export class GatewayBucketStorage implements BucketStorage {
   }
 
   changeKey(bucket: BucketRecord, { name, key, isNew, admit }: KeyChange, commit: Commit): Promise<void> {
-    return this.inTurn(bucket, async () => {
+    return this.locked(bucket, async () => {
       const { buckets, config } = this.gatewayOf(bucket);
       await this.store.read(admit);
       const stored = await this.stored(bucket);
       if (isNew) await buckets.requireFreeKey(config, stored, name);
-      await this.intents.run(bucket, { change: 'key', id: bucket.id, key: name, accessKey: key?.['access-key'] }, async () => {
+      await this.change(bucket, { change: 'key', id: bucket.id, key: name, accessKey: key?.['access-key'] }, async () => {
         if (key === undefined) await buckets.revokeKey(config, stored, name);
         else if (!(await buckets.grantKey(config, stored, key))) throw accessKeyTaken();
         await commit();
@@ -95,6 +99,12 @@ export class GatewayBucketStorage implements BucketStorage {
     } finally {
       await objects.return(undefined);
     }
+  }
+
+  /** Afterwards the gateway is made to agree with the rows. A failed request does not wait again for a gateway that is silent. */
+  private change(bucket: BucketName, change: GatewayChange, work: () => Promise<void>): Promise<void> {
+    const isSilent = (error: unknown): boolean => isUnknownOutcome(error) || (error instanceof Fault && error.kind === 'unavailable');
+    return this.changes.during({ kind: 'gateway-change', bucket, change }, work, isSilent);
   }
 
   private stored({ id }: BucketRecord): Promise<StoredBucket> {

@@ -35,11 +35,6 @@ export class BucketExportKind implements ExportKind<BucketRecord> {
     @Inject(BucketStorages) private readonly storages: BucketStorages,
   ) {}
 
-  /** `LocalBucketStorage` has done it. */
-  settle(): Promise<void> {
-    return Promise.resolve();
-  }
-
   place(bucket: BucketRecord): ExportPlace {
     return bucketPlace(bucket);
   }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { checkFormatFile, FORMAT_FILE } from '../../config/format-file.js';
@@ -47,7 +47,7 @@ export class ObjectStore {
   readonly space = new BucketSpace();
   readonly data: string;
   private readonly staging: ObjectStaging;
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
   private counting: Promise<void> | undefined;
 
   private constructor(

@@ -1,7 +1,7 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, lstat, open, realpath } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 
 /** File access that follows no links. Tenants cannot create one, but a pool that was recovered or taken over may hold anything. */
@@ -54,7 +54,7 @@ export async function* piecesOf(handle: FileHandle, start: number, bytes: number
 
 /** A sync occupies one of Node's few threads for files. Uploads get two, so that the rest of the daemon keeps the others. */
 const SYNC_LANES = 2;
-const syncs = new KeyedTurns();
+const syncs = new Locks();
 let syncCount = 0;
 
 export const syncFile = (handle: FileHandle): Promise<void> => syncs.run(String(syncCount++ % SYNC_LANES), () => handle.sync());

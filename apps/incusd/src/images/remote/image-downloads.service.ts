@@ -3,7 +3,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { unverifiedDownloadsAllowed } from '@incus/api/projects/project-restrictions.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { architectureId, architectureOfNode, supportedArchitectures } from '@incus/api/values/architecture.js';
 import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
@@ -72,7 +72,7 @@ export interface DownloadedImage {
  */
 @Injectable()
 export class ImageDownloads {
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     @StoreOf private readonly store: Store,

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf, notFound } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import {
   deleteImage,
@@ -39,7 +39,7 @@ const FETCH_MS = 30 * 60_000;
 export class ImageRefreshService {
   private timer: NodeJS.Timeout | undefined;
   private readonly stopped = new AbortController();
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
   private running: Promise<void> = Promise.resolve();
 
   constructor(

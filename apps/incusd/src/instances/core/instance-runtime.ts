@@ -1,12 +1,19 @@
-import { Injectable } from '@nestjs/common';
+import { Injectable, Inject } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { type InstanceRecord, findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { Locks } from '@incus/base/locks.js';
+import type { Store } from '@incus/db/store/store.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
-import { type DiskReader, NbdLock } from '../../storage/core/nbd-lock.js';
+import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
 import type { Trial } from './trial.js';
+import { Journal } from '../../changes/journal.js';
+import { LOCK_TIMEOUT_MS, lockWait } from '../../changes/lock-wait.js';
+import { dependentsSubject, instanceSubject } from '../../changes/records.js';
+import { Recovery } from '../../changes/recovery.js';
+import { StoreOf } from '../../store.port.js';
 
 interface Running {
   readonly handle: InstanceHandle;
@@ -39,11 +46,21 @@ export type Activity =
 /** These interrupt a backup or replication that reads the instance's disks, instead of being refused. */
 const URGENT: readonly Activity[] = ['start', 'restart', 'delete', 'move'];
 
-/** These always use the instance's files. Some updates and moves do not, and must work while the pool is silent. */
-const USING_FILES: readonly Activity[] = ['rename', 'snapshot', 'export'];
+/**
+ * Whether taking the lock recovers the instance's pending changes. A stop must work while the pool is silent. A start and a move
+ * recover when they reach the volume, after the guest has stopped. A deletion does not depend on recovery.
+ */
+const RECOVERS: Readonly<Record<Activity, boolean>> = {
+  ...{ update: true, rename: true, snapshot: true, restore: true, export: true },
+  ...{ start: false, stop: false, restart: false, freeze: false, delete: false, move: false, describe: false },
+};
 
-/** Most operations on an instance are shorter than this. A stop or a move may take minutes. */
-const PATIENCE_MS = 5_000;
+export interface LockOptions {
+  /** A limit on the wait for the lock. */
+  readonly timeoutMs?: number;
+  /** The work changes only the configuration, and must run while the pool is silent or a recovery fails. */
+  readonly leavesFiles?: boolean;
+}
 
 /**
  * The in-memory state of the instances on this member. Each start of the daemon rebuilds it from the drivers.
@@ -54,7 +71,7 @@ const PATIENCE_MS = 5_000;
 @Injectable()
 export class InstanceRuntime {
   private readonly running = new Map<number, Running>();
-  private readonly turns = new Map<number, Promise<unknown>>();
+  private readonly locks = new Locks<number>();
   private readonly activities = new Map<number, Activity>();
   private readonly nbdLocks = new Map<number, { readonly lock: NbdLock; readonly refused: readonly Activity[] }>();
   private readonly waiting = new Map<number, (() => void)[]>();
@@ -69,13 +86,16 @@ export class InstanceRuntime {
   leaseEpoch = '0';
   /** Waits until a member that has just rejoined has renewed its lease for instances on shared storage. It never rejects. */
   leaseRenewed: (signal: AbortSignal) => Promise<void> = async () => undefined;
-  /** Call inside the instance's turn, before its files are used: see `SnapshotRecovery.requireOwnFiles`. */
-  requireOwnFiles: (id: number) => Promise<void> = async () => undefined;
   /** Changed only within the instance's turn. */
   readonly trials = new Map<number, Trial>();
   private readonly listeners = new Set<(id: number) => void>();
 
-  constructor(@InstanceDriversOf private readonly drivers: InstanceDrivers) {}
+  constructor(
+    @InstanceDriversOf private readonly drivers: InstanceDrivers,
+    @StoreOf private readonly store: Store,
+    @Inject(Journal) private readonly journal: Journal,
+    @Inject(Recovery) private readonly recovery: Recovery,
+  ) {}
 
   /** @throws Fault `not-implemented` for a type no driver runs here. */
   driver(type: string): InstanceDriver {
@@ -98,57 +118,57 @@ export class InstanceRuntime {
     for (const listener of this.listeners) listener(id);
   }
 
-  /** Runs `work` after all earlier work on this instance. */
-  async exclusive<T>(id: number, activity: Activity, work: () => Promise<T>): Promise<T> {
-    const before = this.turns.get(id) ?? Promise.resolve();
-    const turn = before.then(async () => {
+  /**
+   * Runs `work` while holding the instance's lock.
+   * @throws Fault `internal` with the message of Incus if the wait ends first
+   */
+  exclusive<T>(id: number, activity: Activity, work: () => Promise<T>, { timeoutMs, leavesFiles = false }: LockOptions = {}): Promise<T> {
+    const locked = async (): Promise<T> => {
       if (this.departed.has(id)) throw conflict('The instance has moved to another member');
       this.activities.set(id, activity);
       try {
         const held = this.nbdLocks.get(id);
         if (held?.refused.includes(activity)) await held.lock.requireReleased(URGENT.includes(activity) ? activity : undefined);
-        if (USING_FILES.includes(activity)) await this.requireOwnFiles(id);
+        if (RECOVERS[activity] && !leavesFiles) await this.recover(id);
         return await work();
       } finally {
         this.activities.delete(id);
       }
-    });
-    const settled = turn.catch(() => undefined);
-    this.turns.set(id, settled);
-    void settled.then(() => {
-      if (this.turns.get(id) === settled) this.turns.delete(id);
-    });
-    return turn;
+    };
+    const busy = (): Fault | undefined => {
+      const holder = this.activities.get(id) ?? activity;
+      // Writing backup.yaml is short background work, so the request keeps waiting.
+      return holder === 'describe' ? undefined : new Fault('internal', `Instance is busy running a "${holder}" operation`);
+    };
+    return this.locks.run(id, locked, lockWait({ timeoutMs }, busy));
   }
 
-  /**
-   * Like {@link exclusive}, with a limit on the wait.
-   *
-   * @throws Fault `internal` with the message of Incus if the turn does not come within `patienceMs`; `work` never runs then.
-   */
-  async exclusiveSoon<T>(id: number, activity: Activity, work: () => Promise<T>, patienceMs = PATIENCE_MS): Promise<T> {
-    let begun = false;
-    let given: Fault | undefined;
-    const turn = this.exclusive(id, activity, async () => {
-      if (given !== undefined) throw given;
-      begun = true;
-      return work();
-    });
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_resolve, reject) => {
-      timer = setTimeout(() => {
-        if (begun) return;
-        // Writing backup.yaml is short background work, so the request keeps waiting instead of failing.
-        if (this.activities.get(id) === 'describe') return void timer?.refresh();
-        given = new Fault('internal', `Instance is busy running a "${this.activities.get(id) ?? activity}" operation`);
-        reject(given);
-      }, patienceMs);
-    });
-    try {
-      return await Promise.race([turn, late]);
-    } finally {
-      clearTimeout(timer);
-    }
+  /** Like {@link exclusive}, with the usual limit on the wait. */
+  exclusiveSoon<T>(id: number, activity: Activity, work: () => Promise<T>, options: LockOptions = {}): Promise<T> {
+    return this.exclusive(id, activity, work, { timeoutMs: LOCK_TIMEOUT_MS, ...options });
+  }
+
+  forRecovery(id: number, work: () => Promise<void>): Promise<void> {
+    return this.locks.run(
+      id,
+      work,
+      lockWait({ timeoutMs: LOCK_TIMEOUT_MS }, () => conflict('The instance is busy')),
+    );
+  }
+
+  /** @throws Fault if a change stays pending whose recovery could discard what is written to the instance */
+  async recover(id: number): Promise<void> {
+    const instance = this.journal.pending().length === 0 ? undefined : this.store.readNow((view) => findInstanceById(view, id));
+    if (instance !== undefined) await this.recovery.beforeUse(instanceSubject(instance), dependentsSubject(id));
+  }
+
+  /** For uses that hold no lock. Waits for a restore that is in progress. @returns The row that belongs to the files. */
+  async beforeUse(instance: InstanceRecord): Promise<InstanceRecord> {
+    const { id } = instance;
+    const restores = this.trials.has(id) ? [] : this.journal.list('instance-restore', 'instance-update');
+    if (!restores.some(({ volume }) => instanceSubject(volume) === instanceSubject(instance))) return instance;
+    await this.exclusiveSoon(id, 'update', () => Promise.resolve());
+    return this.store.readNow((view) => findInstanceById(view, id)) ?? instance;
   }
 
   /** Refuses these activities until the lock is released. Called within the instance's turn. */
@@ -177,12 +197,12 @@ export class InstanceRuntime {
 
   /** Whether an activity on the instance is running or waiting. */
   isBusy(id: number): boolean {
-    return this.turns.has(id);
+    return this.locks.isHeld(id);
   }
 
   /** Resolves when all work queued so far for the instance has succeeded or failed. */
-  async untilFree(id: number): Promise<void> {
-    await this.turns.get(id);
+  untilFree(id: number): Promise<void> {
+    return this.locks.untilFree(id);
   }
 
   /** Records that the instance has moved to a different member. Called within its turn. */

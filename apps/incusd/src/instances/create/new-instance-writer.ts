@@ -9,12 +9,12 @@ import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes
 import { StoreOf } from '../../store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { requireNewPlacement } from '../core/placement-rules.js';
-import { InstancePlaces } from '../intents/instance-places.js';
 import { InstancePowerService } from '../lifecycle/instance-power.service.js';
 import { PLAIN_START } from '../lifecycle/power-actions.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import type { NewInstancePlan } from './new-instance-planner.js';
 import type { Arrivals } from '../../storage/dependents/dependent-arrivals.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /** The parts of a creation that depend on the source of the instance. */
 export interface InstanceContent {
@@ -29,13 +29,13 @@ export interface InstanceContent {
 
 /**
  * Carries out the plan of a new instance, whatever its source. The volume is made first and the rows last, so the instance exists
- * completely or not at all. An intent note tells the next daemon which volume a crash left behind (decision 2).
+ * completely or not at all. A journal record tells the next daemon which volume a crash left behind (decision 2).
  */
 @Injectable()
 export class NewInstanceWriter {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(InstancePlaces) private readonly places: InstancePlaces,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(InstancePowerService) private readonly power: InstancePowerService,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
@@ -44,29 +44,19 @@ export class NewInstanceWriter {
 
   /** Makes the volume, reserves the NICs' addresses and writes the rows. A failure undoes all of it. */
   write(caller: Caller, plan: NewInstancePlan, content: InstanceContent): Promise<void> {
-    return this.volumes.arrivals.run(caller, content.dependents ?? { volumes: [] }, (rows) => this.writeWith(caller, plan, content, rows));
-  }
-
-  private async writeWith(
-    caller: Caller,
-    { instance, volume, nics }: NewInstancePlan,
-    content: InstanceContent,
-    insertDependents: (tx: Tx) => Promise<void>,
-  ): Promise<void> {
-    await this.places.creation(volume, async (undo) => {
-      await content.makeVolume(() => undo.add('remove the volume', () => this.volumes.remove(volume)));
-      await this.devices.reserve(nics, undo);
-      await this.store.transaction(async (tx) => {
-        requireNewPlacement(tx, nics, instance.nodeId);
-        await insertDependents(tx);
-        const instanceId = await insertInstance(tx, instance);
-        for (const snapshot of content.snapshots) await insertInstanceSnapshot(tx, { ...snapshot, instanceId });
-        await content.insertVolumeRows(tx);
-        const context = { type: instance.type, 'storage-pool': volume.pool, location: this.memberName() };
-        tx.emit(eventOf(caller, 'instance-created', volume, context));
-        for (const { name } of content.snapshots) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', volume, name));
-      });
-    });
+    const { instance, volume, nics } = plan;
+    return this.volumes.arrivals.run(caller, content.dependents ?? { volumes: [] }, (dependents) =>
+      this.changes.run([
+        { rows: async (tx) => requireNewPlacement(tx, nics, instance.nodeId) },
+        ...dependents,
+        {
+          records: [{ kind: 'instance-creation', volume }],
+          apply: (undo) => content.makeVolume(() => undo.add('remove the volume', () => this.volumes.remove(volume))),
+          rows: (tx) => this.insertRows(tx, caller, plan, content),
+        },
+        { apply: (undo) => this.devices.reserve(nics, undo) },
+      ]),
+    );
   }
 
   /** Writes the OVN ports of the new instance. A start also does that. */
@@ -77,5 +67,14 @@ export class NewInstanceWriter {
   async start(caller: Caller, { volume }: NewInstancePlan, signal: AbortSignal): Promise<void> {
     const instance = await this.store.read((view) => getInstance(view, volume.project, volume.name));
     await this.power.apply(caller, instance, PLAIN_START, signal);
+  }
+
+  private async insertRows(tx: Tx, caller: Caller, { instance, volume }: NewInstancePlan, content: InstanceContent): Promise<void> {
+    const instanceId = await insertInstance(tx, instance);
+    for (const snapshot of content.snapshots) await insertInstanceSnapshot(tx, { ...snapshot, instanceId });
+    await content.insertVolumeRows(tx);
+    const context = { type: instance.type, 'storage-pool': volume.pool, location: this.memberName() };
+    tx.emit(eventOf(caller, 'instance-created', volume, context));
+    for (const { name } of content.snapshots) tx.emit(snapshotEvent(caller, 'instance-snapshot-created', volume, name));
   }
 }

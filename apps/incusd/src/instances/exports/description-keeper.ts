@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setImmediate as yielded } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import {
   instanceOfDevice,
@@ -56,7 +56,7 @@ export class DescriptionKeeper {
   private readonly stale = new Set<number>();
   private allStale = false;
   private working: Promise<void> | undefined;
-  private readonly oneByOne = new KeyedTurns();
+  private readonly oneByOne = new Locks();
   private isStopping = false;
   private unwatch: (() => void) | undefined;
   /** All changes up to this revision have been seen. */

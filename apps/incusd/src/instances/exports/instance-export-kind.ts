@@ -13,14 +13,13 @@ import { packVolume } from '../../storage/exports/volume-archive.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { instanceKey } from '../../access/qualified-names.js';
-import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { describeForBackup } from '../listing/backup-description.js';
-import { ExportSettlement } from './export-settlement.js';
 import { BACKUP_EVENTS } from '../listing/backup-render.js';
 import { foldKeys, withKeys } from './portable-keys.js';
 import { DependentArchives, type PackedDependents } from '../../storage/dependents/dependent-archives.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 
 /** How the archives of each type are laid out. */
 export const LAYOUTS: Readonly<Record<InstanceType, BackupLayout>> = { container: CONTAINER_LAYOUT, 'virtual-machine': MACHINE_LAYOUT };
@@ -44,14 +43,9 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(ExportSettlement) private readonly settlement: ExportSettlement,
     @Inject(DependentArchives) private readonly dependents: DependentArchives,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
   ) {}
-
-  settle(): Promise<void> {
-    return this.settlement.settle();
-  }
 
   owner(view: View, id: number): InstanceRecord {
     const instance = findInstanceById(view, id);
@@ -76,7 +70,7 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
   }
 
   async pack(given: InstanceRecord, order: PackOrder): Promise<void> {
-    const instance = await this.interrupted.withOwnFiles(given);
+    const instance = await this.runtime.beforeUse(given);
     if (order.rootOnly === true) return this.packWith(instance, order, { described: [], trees: [] });
     return this.dependents.packing(instance, order.withSnapshots, (dependents) => this.packWith(instance, order, dependents));
   }

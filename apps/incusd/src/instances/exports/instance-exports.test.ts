@@ -54,7 +54,7 @@ beforeEach(async () => {
 afterEach(async () => {
   const all: string[] = await slice.ok('GET', '/1.0/instances');
   for (const path of all) expect(await done('DELETE', path)).toBe('');
-  expect([leftovers(), slice.local.volumeIntents()]).toEqual([[], []]);
+  expect([leftovers(), slice.local.journal.list()]).toEqual([[], []]);
   expect(readdirSync(folder('instances'))).toEqual([]);
 });
 
@@ -240,8 +240,8 @@ test('the next daemon cleans up the backups that a crash left behind', async () 
   await backup({ name: 'half' });
   await backup({ name: 'moved' });
   const volume = { pool: 'pool', project: 'default', name: 'c', type: 'container' };
-  slice.local.noteVolumeIntent(volume, { kind: 'rename', value: 'd' });
-  slice.local.noteVolumeIntent({ ...volume, name: 'dead' });
+  slice.leaveRecord(volume, { kind: 'rename', value: 'd' });
+  slice.leaveRecord({ ...volume, name: 'dead' });
   await slice.stop();
   // Killed in a backup, in a rename of the instance, and while another was being deleted.
   rmSync(folder('instances', 'c', 'half'));

@@ -6,7 +6,6 @@ import { KeptConnections } from '../../files/kept-connections.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
@@ -19,7 +18,6 @@ export class InstanceFiles implements FileTrees {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @EventHubOf private readonly events: EventHub,
   ) {
@@ -27,7 +25,7 @@ export class InstanceFiles implements FileTrees {
   }
 
   async find(caller: Caller, { name = '' }: Readonly<Record<string, string>>): Promise<FileTree> {
-    const instance = await this.interrupted.withOwnFiles(await this.instances.record(caller, name));
+    const instance = await this.runtime.beforeUse(await this.instances.record(caller, name));
     const isRunning = this.runtime.isRunning(instance.id);
     // After a move in a shared pool, the volume arrives later than the row.
     if (!isRunning) await this.volumes.reach(this.specs.volumeOf(instance));

@@ -63,7 +63,7 @@ test('an instance that could not be deleted keeps its addresses', async () => {
   failTransactionOf('instance-deleted');
   expect(await slice.outcome(await slice.ask('DELETE', C1))).toBe('ENOSPC: no space left on device');
   expect(JSON.parse(reserved())).toEqual(JSON.parse(before));
-  expect(slice.local.volumeIntents()).toEqual([]);
+  expect(slice.local.journal.list()).toEqual([]);
   await slice.ok('GET', C1);
 });
 
@@ -110,7 +110,7 @@ test('a profile change gives up on a busy instance, and is not applied to it lat
   let finish = (): void => undefined;
   const busy = runtime.exclusive(id, 'stop', () => new Promise<void>((resolve) => (finish = resolve)));
   const late = jest.fn(() => Promise.resolve());
-  await expect(runtime.exclusiveSoon(id, 'update', late, 20)).rejects.toThrow('Instance is busy running a "stop" operation');
+  await expect(runtime.exclusiveSoon(id, 'update', late, { timeoutMs: 20 })).rejects.toThrow('Instance is busy running a "stop" operation');
   finish();
   await busy;
   expect(await runtime.exclusiveSoon(id, 'update', () => Promise.resolve('now'))).toBe('now');

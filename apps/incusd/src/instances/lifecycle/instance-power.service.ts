@@ -11,13 +11,13 @@ import { InstanceRestartService } from './instance-restart.service.js';
 import { InstanceStartService } from './instance-start.service.js';
 import { InstanceStopService } from './instance-stop.service.js';
 import { actionOf, isDoneByKill, timeoutMsOf, waitsForGuest } from './power-actions.js';
-import { PowerTurns, type TurnOptions } from './power-turns.js';
+import { PowerQueue, type QueueOptions } from './power-queue.js';
 
 /** Applies a power action to an instance: waits for its turn, then calls the service for that action. */
 @Injectable()
 export class InstancePowerService {
   constructor(
-    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(PowerQueue) private readonly turns: PowerQueue,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Inject(InstanceStartService) private readonly starts: InstanceStartService,
@@ -29,7 +29,7 @@ export class InstancePowerService {
   async apply(caller: Caller | undefined, given: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
     const action = actionOf(put);
     const how = { force: put.force, timeoutMs: timeoutMsOf(put), signal };
-    const turn: TurnOptions = {
+    const turn: QueueOptions = {
       activity: action === 'unfreeze' ? 'freeze' : action,
       graceMs: put.force && (action === 'stop' || action === 'restart') ? 0 : undefined,
       record: { caller, event: 'instance-stopped' },

@@ -34,10 +34,7 @@ export class InstanceStartService {
     this.checks.requireStartable(given);
     const instance = await this.records.completeConfig(given.id);
     // A VM that arrives by live migration is running already.
-    if (options.arrive === undefined) {
-      refuseProtectedStart(instance);
-      await this.runtime.requireOwnFiles(instance.id);
-    }
+    if (options.arrive === undefined) refuseProtectedStart(instance);
     this.checks.refuseConflicts(instance);
     const spec = await this.host.prepare(instance, leaseEpoch);
     const handle = await this.guest.boot(caller, instance, spec, signal, options);

@@ -7,7 +7,7 @@ import { GuestProblems } from '../guest/guest-problems.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { STOP_TIMEOUT_MS } from './power-actions.js';
-import { PowerTurns } from './power-turns.js';
+import { PowerQueue } from './power-queue.js';
 import { StopRecords } from './stop-records.js';
 
 /** A shutdown request fails if the guest has just ended. The driver gets this long to report that end. */
@@ -27,7 +27,7 @@ export const KILL: StopOptions = { force: true, timeoutMs: 0 };
 @Injectable()
 export class InstanceStopService {
   constructor(
-    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(PowerQueue) private readonly turns: PowerQueue,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(GuestProblems) private readonly problems: GuestProblems,

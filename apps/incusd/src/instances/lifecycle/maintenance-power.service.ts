@@ -8,14 +8,14 @@ import { SavedMemory } from '../guest/saved-state.js';
 import { InstancePowerService } from './instance-power.service.js';
 import { InstanceStopService, KILL } from './instance-stop.service.js';
 import { hostShutdownMs, PLAIN_START, STOP_TIMEOUT_MS } from './power-actions.js';
-import { PowerTurns } from './power-turns.js';
+import { PowerQueue } from './power-queue.js';
 import { type StopRecord, StopRecords } from './stop-records.js';
 
 /** Stops instances for a host shutdown, an evacuation or a lost lease, and starts them again. Their last power state stays RUNNING. */
 @Injectable()
 export class MaintenancePower {
   constructor(
-    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(PowerQueue) private readonly turns: PowerQueue,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstancePowerService) private readonly power: InstancePowerService,
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,

@@ -10,7 +10,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { KILL } from './instance-stop.service.js';
-import { PowerTurns } from './power-turns.js';
+import { PowerQueue } from './power-queue.js';
 import { pauseAfterMs } from './restart-back-off.js';
 
 /** Starts an instance that was stopped because it was unhealthy. After a failure it warns and retries until the instance runs. */
@@ -23,7 +23,7 @@ export class StartRetries {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(PowerQueue) private readonly turns: PowerQueue,
     @Inject(InstanceRestartService) private readonly restarts: InstanceRestartService,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @ThisMemberOf private readonly thisMember: ThisMember,

@@ -8,7 +8,7 @@ import { isStartProtected } from '../core/security-keys.js';
 import { HealthMonitor } from '../health-checks/health-monitor.js';
 import { InstanceStopService } from './instance-stop.service.js';
 import { hostShutdownMs } from './power-actions.js';
-import { PowerTurns } from './power-turns.js';
+import { PowerQueue } from './power-queue.js';
 import { RestartBackOff } from './restart-back-off.js';
 import { StartRetries } from './start-retries.js';
 
@@ -21,7 +21,7 @@ export class UnhealthyRestarts {
   constructor(
     @Inject(HealthMonitor) private readonly monitor: HealthMonitor,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(PowerQueue) private readonly turns: PowerQueue,
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Inject(StartRetries) private readonly starts: StartRetries,
     @Inject(OperationsService) private readonly operations: OperationsService,

@@ -124,7 +124,7 @@ export class InstanceMetadataService {
   }
 
   private inTurn(id: number, change: () => Promise<void>): Promise<void> {
-    return this.runtime.exclusive(id, 'update', () => this.runtime.requireOwnFiles(id).then(change));
+    return this.runtime.exclusive(id, 'update', change);
   }
 
   private async read(instance: InstanceRecord): Promise<ShownMetadata | undefined> {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
@@ -24,7 +24,7 @@ const turnsOf = ({ instance, disks }: MomentPlan): string[] =>
 /** See decision 42. */
 @Injectable()
 export class DiskMomentsService implements DiskMoments {
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
   private readonly readings = new Set<Reading>();
 
   constructor(

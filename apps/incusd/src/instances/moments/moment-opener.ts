@@ -5,7 +5,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { hasMoments, type WantedDisk } from '@incus/drivers/instance/capabilities/disk-moments.js';
 import type { MomentsRequest } from '../../storage/core/disk-moments.port.js';
-import type { NbdLock } from '../../storage/core/nbd-lock.js';
+import type { NbdLock } from '../../changes/nbd-lock.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { REFUSED_RUNNING, REFUSED_STOPPED } from '../nbd/nbd.service.js';
 import { RunningCopies } from '../snapshots/running-copies.js';

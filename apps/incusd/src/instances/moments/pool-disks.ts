@@ -9,8 +9,8 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import type { DiskMark, MarkedDisk } from '@incus/drivers/storage/contract/snapshots.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { refOf } from '../../storage/core/volume-names.js';
-import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
-import type { NbdLock } from '../../storage/core/nbd-lock.js';
+import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
+import type { NbdLock } from '../../changes/nbd-lock.js';
 import { capabilitiesOf } from '../../storage/core/usable-pool.js';
 import type { PlannedDisk } from './moment-plan.js';
 import type { Reading } from './reading.js';
@@ -20,7 +20,7 @@ import type { Reading } from './reading.js';
 export class PoolDisks {
   constructor(
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(ChangeRecords) private readonly records: ChangeRecords,
   ) {}
 

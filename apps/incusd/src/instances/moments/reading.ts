@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { ByteRange, DiskMoment } from '@incus/drivers/disk/disk-moment.js';
-import type { DiskReader, NbdLock } from '../../storage/core/nbd-lock.js';
+import type { DiskReader, NbdLock } from '../../changes/nbd-lock.js';
 
 const READ_BYTES_MAX = 32 * 1024 ** 2;
 

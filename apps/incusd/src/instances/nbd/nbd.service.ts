@@ -10,8 +10,8 @@ import type { Caller } from '../../access/caller.js';
 import { Log } from '../../log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { NamedVolume } from '../../storage/core/volume-names.js';
-import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
-import type { NbdLock } from '../../storage/core/nbd-lock.js';
+import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
+import type { NbdLock } from '../../changes/nbd-lock.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
 import { attachedDisks } from '../devices/disk/disk-selectors.js';
 import { InstancesService } from '../listing/instances.service.js';
@@ -41,7 +41,7 @@ export class NbdService {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @InstanceVolumes private readonly pools: InstanceVolumes,
     @Log private readonly log: Log,
   ) {}

@@ -57,7 +57,6 @@ export class NvramService {
     return this.runtime.exclusiveSoon(id, 'update', async () => {
       const instance = await this.instances.record(caller, name);
       if (instance.id !== id) throw conflict('The instance was replaced during the request; retry');
-      await this.runtime.requireOwnFiles(id);
       if (!this.runtime.isRunning(id)) await this.volumes.reach(this.specs.volumeOf(instance));
       return work(driver.nvram, instance);
     });

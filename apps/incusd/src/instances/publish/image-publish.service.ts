@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
@@ -39,7 +39,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 @Injectable()
 export class ImagePublishService {
   /** Images are published one at a time, because two parallel compressions take longer than two in sequence. */
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -73,7 +73,6 @@ export class ImagePublishService {
     checkCompression(compression);
     // While the files are read, the instance must not start and the snapshot must not be deleted.
     await this.runtime.exclusive(instance.id, 'update', async () => {
-      await this.runtime.requireOwnFiles(instance.id);
       await this.files.inBuildFolder((folder) =>
         this.packExclusively(caller, post, { instance, snapshot: snapshot?.name, compression, folder }, operation, signal),
       );

@@ -1,26 +1,23 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { Undo } from '@incus/base/undo.js';
 import { setInstanceStateful, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../../storage/core/intent-log.js';
 import { eventOf } from '../core/instance-events.js';
-import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import type { RebuildPlan } from './rebuild-planner.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /** Carries out a rebuild. The new files are unpacked into a temporary volume first. The old ones are kept until the rows are committed. */
 @Injectable()
 export class RebuildWriter {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(IntentLog) private readonly intents: IntentLog,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
   ) {}
@@ -28,24 +25,18 @@ export class RebuildWriter {
   /** @param files Undefined: the instance becomes empty. */
   write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal): Promise<void> {
     const { instance, after, volume } = plan;
-    const note = { kind: 'restore', value: after.config['volatile.uuid.generation'] ?? '' } as const;
-    return this.withNewContent(plan, files, signal, async (replace) => {
-      const steps = async (undo: Undo): Promise<void> => {
-        await replace();
-        undo.add('restore the previous content', () => this.snapshots.undoRestore(volume));
-        await this.store.transaction(async (tx) => {
-          await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), after);
-          await setInstanceStateful(tx, instance.id, false);
-          tx.emit(eventOf(caller, 'instance-updated', instance));
-        });
-      };
-      await this.intents.run(volume, note, steps, () => this.snapshots.finishRestore(volume));
-    });
+    const records = [{ kind: 'instance-restore', volume, generation: after.config['volatile.uuid.generation'] ?? '' }] as const;
+    const rows = async (tx: Tx): Promise<void> => {
+      await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), after);
+      await setInstanceStateful(tx, instance.id, false);
+      tx.emit(eventOf(caller, 'instance-updated', instance));
+    };
+    return this.withNewContent(plan, files, signal, (replace) => this.changes.run([{ records, apply: replace, rows }]));
   }
 
   /** @param exchange Runs while the temporary volume exists. `replace` gives the instance's volume its content, and keeps the former. */
   async withNewContent(
-    { instance, volume, ownerUid }: RebuildPlan,
+    { volume, ownerUid }: RebuildPlan,
     files: ImageFiles | undefined,
     signal: AbortSignal,
     exchange: (replace: () => Promise<void>) => Promise<void>,
@@ -53,19 +44,10 @@ export class RebuildWriter {
     const config = this.store.readNow((view) => findStorageVolume(view, volume))?.config;
     // Instance names have no dots, so this name is free.
     const made: InstanceVolume = { ...volume, config, name: `${volume.name}.rebuild`, key: `${volume.key}.rebuild` };
-    for (const earlier of [instance, made]) await this.interrupted.settleEarlier(earlier);
-    await this.volumes.settleDependents(instance.id);
-    const removeMade = (): Promise<void> => this.volumes.remove(made);
     const options = { ownerUid, still: (copy: () => Promise<void>): Promise<void> => copy(), signal };
-    await this.intents.run(
-      made,
-      {},
-      async (undo) => {
-        undo.add('remove the new content', removeMade);
-        await this.volumes.create(made, files, ownerUid, () => undefined, signal);
-        await exchange(() => this.snapshots.replace({ volume: made, snapshot: undefined }, volume, [], options));
-      },
-      removeMade,
-    );
+    await this.changes.during({ kind: 'instance-creation', volume: made }, async () => {
+      await this.volumes.create(made, files, ownerUid, () => undefined, signal);
+      await exchange(() => this.snapshots.replace({ volume: made, snapshot: undefined }, volume, [], options));
+    });
   }
 }

@@ -51,11 +51,11 @@ const ending = (target: 'stop' | 'reboot') => async (): Promise<never> => {
   throw new Error('gone');
 };
 
-async function expectUnchanged(before: Instance, notes: readonly object[] = []): Promise<void> {
+async function expectUnchanged(before: Instance): Promise<void> {
   const { status, config } = await shown();
   const steady = ({ 'volatile.last_state.ready': _ready, ...rest }: Instance['config']): object => rest;
   expect([status, steady(config), readFileSync(marker(), 'utf8')]).toEqual(['Running', steady(before.config), 'old files']);
-  expect([runningImage(), slice.local.volumeIntents()]).toEqual([before.config['volatile.base_image'], notes]);
+  expect([runningImage(), slice.local.journal.list()]).toEqual([before.config['volatile.base_image'], []]);
   expect(readdirSync(join(slice.dir, 'storage-pools/pool/containers'))).toEqual(['web']);
 }
 
@@ -73,8 +73,6 @@ test.each<[string, (fingerprint: string) => void]>([
   await expectUnchanged(before);
 });
 
-/** It stays after a failed rollback, until the next rebuild or start of the daemon. */
-const TEMPORARY_NOTE = expect.objectContaining({ kind: 'presence', name: 'web.rebuild' });
 const power = async (action: string): Promise<string> =>
   slice.outcome(await slice.ask('PUT', '/1.0/instances/web/state', { action, force: true }));
 
@@ -86,10 +84,10 @@ test('after a failed rollback, the instance starts only on its previous files', 
     .spyOn(slice.get<InstanceVolumeSnapshots>(InstanceVolumeSnapshots.token as never), 'undoRestore')
     .mockRejectedValue(FULL);
   expect(await slice.outcome(await update())).toContain('no init');
-  expect(await power('start')).toContain('Failed to restore the previous root disk');
+  expect(await power('start')).toContain('An earlier update of "web" could not be completed: No space');
   undo.mockRestore();
   expect(await power('start')).toBe('');
-  await expectUnchanged(before, [TEMPORARY_NOTE]);
+  await expectUnchanged(before);
 });
 
 test('the files of a new version that cannot be stopped stay until it has ended', async () => {
@@ -102,7 +100,7 @@ test('the files of a new version that cannot be stopped stay until it has ended'
   jest.restoreAllMocks();
   expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/web/snapshots', { name: 'no' }))).toContain('Stop it');
   expect(await power('restart')).toBe('');
-  await expectUnchanged(before, [TEMPORARY_NOTE]);
+  await expectUnchanged(before);
 });
 
 test('a cancel brings the old version back', async () => {
@@ -131,7 +129,7 @@ test('in a shared pool, a failed removal of the previous version is repeated whi
   jest.spyOn(slice.get<InstanceVolumes>(InstanceVolumes.token as never), 'isShared').mockReturnValue(true);
   jest.spyOn(slice.pools.volumes, 'finishRestore').mockRejectedValueOnce(FULL).mockRejectedValueOnce(FULL);
   expect(await slice.outcome(await update())).toContain('No space');
-  await until(() => slice.local.volumeIntents().length === 0, 20_000, 'the removal');
+  await until(() => slice.local.journal.list().length === 0, 20_000, 'the removal');
   expect(runningImage()).toBe(image);
 });
 

@@ -6,44 +6,28 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import type { Store } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { Caller } from '../../access/caller.js';
-import { Log } from '../../log.js';
-import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { Retries } from '../../storage/core/retries.js';
 import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../../storage/core/intent-log.js';
 import { eventOf } from '../core/instance-events.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { Trial } from '../core/trial.js';
-import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
-import { trialNote } from '../intents/trial-note.js';
 import { afterRestart } from '../lifecycle/failed-restart.js';
 import { configChanges } from '../spec/volatile-keys.js';
 import type { RebuildPlan } from './rebuild-planner.js';
 import { RebuildWriter } from './rebuild-writer.js';
 import { TrialRuns } from './trial-runs.js';
+import { ChangeRunner, isUnknownOutcome } from '../../changes/change-runner.js';
 
 const GENERATION = 'volatile.uuid.generation';
 
 /** Rebuilds a running instance. Its row changes, and its old files are deleted, only after the new version has proved to work. */
 @Injectable()
 export class RunningRebuild {
-  private readonly removals = new Retries<number>((instance, error) =>
-    this.log.error({ err: error, instance }, 'could not remove the previous version of an instance; retrying'),
-  );
-
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(RebuildWriter) private readonly writer: RebuildWriter,
     @Inject(TrialRuns) private readonly runs: TrialRuns,
-    @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
-    @Log private readonly log: Log,
   ) {}
-
-  stop(): Promise<void> {
-    return this.removals.stop();
-  }
 
   /** Must be called inside the instance's turn. The image is unpacked while the old version still runs. */
   write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal): Promise<void> {
@@ -55,7 +39,6 @@ export class RunningRebuild {
       } catch (error) {
         // With the wrong files in place, a start could do harm.
         if (error instanceof Fault && error.detail['leftBehind'] !== undefined) throw error;
-        if (this.isCommitted(plan)) this.finishLater(plan.instance);
         const resumed = this.runs.resume(caller, plan.instance);
         const reported = await afterRestart(error, resumed);
         if (reported !== error || this.isCommitted(plan)) throw reported;
@@ -69,19 +52,16 @@ export class RunningRebuild {
   private async exchange(caller: Caller, plan: RebuildPlan, replace: () => Promise<void>, signal: AbortSignal): Promise<void> {
     const { instance, after, volume } = plan;
     const trial = new Trial(configChanges(instance.config, after.config), after.devices);
-    const steps = async (undo: Undo): Promise<void> => {
-      await replace();
-      // One step, so that the files of a guest that cannot be stopped stay.
-      undo.add('restore the previous version', async () => {
-        await this.runs.stop(instance).finally(() => this.runs.end(instance));
-        await this.snapshots.undoRestore(volume);
-      });
-      await this.runs.attempt(caller, instance, trial, signal);
-      await this.commit(caller, plan, trial);
-      this.runs.end(instance);
+    const records = [{ kind: 'instance-update', volume, generation: after.config[GENERATION] ?? '' }] as const;
+    const attempt = (undo: Undo): Promise<void> => {
+      undo.add('stop the new version', () => this.runs.stop(instance).finally(() => this.runs.end(instance)));
+      return this.runs.attempt(caller, instance, trial, signal);
     };
     await this.runs.stop(instance);
-    await this.intents.run(volume, trialNote(after.config[GENERATION] ?? ''), steps, () => this.snapshots.finishRestore(volume));
+    await this.changes.run([{ records, apply: replace }, { apply: attempt }], async () => {
+      await this.commit(caller, plan, trial);
+      this.runs.end(instance);
+    });
   }
 
   private async commit(caller: Caller, plan: RebuildPlan, trial: Trial): Promise<void> {
@@ -94,17 +74,11 @@ export class RunningRebuild {
         tx.emit(eventOf(caller, 'instance-updated', stored));
       });
     } catch (error) {
-      const isUnknown = error instanceof Fault && error.kind === 'unknown-outcome';
-      if (!isUnknown || !hasGeneration(await this.store.read((view) => findInstanceById(view, id)), plan)) throw error;
+      if (!isUnknownOutcome(error)) throw error;
+      // The guest must not keep running on files whose fate is open.
+      if (!hasGeneration(await this.store.read((view) => findInstanceById(view, id)), plan))
+        throw new Fault('unavailable', 'The cluster did not save the update', {}, { cause: error });
     }
-  }
-
-  /** In a shared pool, the member that heals the instance would bring the previous version back, and discard all writes of the new one. */
-  private finishLater({ id, nodeId }: InstanceRecord): void {
-    void this.removals.run(id, async () => {
-      const stored = this.store.readNow((view) => findInstanceById(view, id));
-      if (stored?.nodeId === nodeId) await this.interrupted.withOwnFiles(stored);
-    });
   }
 
   private isCommitted(plan: RebuildPlan): boolean {

@@ -10,7 +10,6 @@ import {
   storagePoolNameError,
   storageVolumeNameError,
 } from '@incus/api/values/names.js';
-import type { LocalStore } from '@incus/db/local/local-store.js';
 import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
@@ -27,13 +26,15 @@ import { capabilitiesOf, type UsablePool } from '../../storage/core/usable-pool.
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
 import { ownerOf } from '../../storage/core/volume-names.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../store.port.js';
 import { Log } from '../../log.js';
 import { knownConfig } from '../../storage/core/known-config.js';
 import { inspectSnapshot, readDescription } from './description-files.js';
 import { type Reconciled, reconcileDescription, type UnlistedSnapshot } from './reconciled-description.js';
 import type { RecoverPool } from './recover.schema.js';
 import { type FoundBucket, unknownBucket } from './found-buckets.js';
+import { Journal } from '../../changes/journal.js';
+import { placeOf } from '../../changes/records.js';
 
 /** A volume that the database does not know. */
 export interface FoundInstance extends Reconciled {
@@ -69,7 +70,7 @@ export interface ScannedPool extends UsablePool, Found {
 export class PoolScan {
   constructor(
     @StoreOf private readonly store: Store,
-    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(Journal) private readonly journal: Journal,
     @StorageDriversOf private readonly drivers: StorageDrivers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -129,10 +130,10 @@ export class PoolScan {
     const volumes: (FoundInstance | FoundVolume | FoundBucket)[] = [];
     const problems: string[] = [];
     const half = new Set(
-      this.local
-        .volumeIntents()
-        .filter((noted) => noted.pool === pool && noted.kind === 'presence' && noted.snapshot === '')
-        .map((noted) => `${noted.project}/${noted.name}`),
+      this.journal
+        .list('instance-creation', 'volume-creation', 'bucket-creation')
+        .map(placeOf)
+        .flatMap((place) => (place.pool === pool ? [`${place.project}/${place.name}`] : [])),
     );
     for (const ref of await usable.driver.volumes.list(usable.spec)) {
       try {

@@ -3,7 +3,6 @@ import { conflict, Fault, notFound } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { checkSnapshotName } from '@incus/api/values/names.js';
-import type { VolumeIntent } from '@incus/db/local/local-store.js';
 import {
   deleteInstanceSnapshot,
   insertInstanceSnapshot,
@@ -28,10 +27,11 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { RunningCopies } from './running-copies.js';
-import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import { Undo } from '@incus/base/undo.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
+import type { JournalRecord } from '../../changes/records.js';
+import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 
 /** The parts of a snapshot that are specific to instances. */
 @Injectable()
@@ -41,7 +41,6 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(RunningCopies) private readonly copies: RunningCopies,
@@ -63,23 +62,21 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     return instance.expandedConfig;
   }
 
-  volume(instance: InstanceRecord): VolumeIntent {
+  volume(instance: InstanceRecord): InstanceVolume {
     return this.specs.volumeOf(instance);
   }
 
   exclusive<T>({ id }: InstanceRecord, work: (now: InstanceRecord) => Promise<T>): Promise<T> {
-    return this.runtime.exclusive(id, 'snapshot', async () => work(await this.settled(id)));
+    return this.runtime.exclusive(id, 'snapshot', () => work(this.store.readNow((view) => this.owner(view, id))));
   }
 
-  around(instance: InstanceRecord, change: SnapshotChange, work: () => Promise<void>): Promise<void> {
-    return this.volumes.dependents.during(instance, change, work);
-  }
-
-  /** The instance as it is now, with earlier changes completed. Must be called inside its turn. */
-  async settled(id: number): Promise<InstanceRecord> {
-    const instance = this.store.readNow((view) => this.owner(view, id));
-    await this.interrupted.settleEarlier(instance);
-    return instance;
+  withRecords(instance: InstanceRecord, change: SnapshotChange, work: (records: readonly JournalRecord[]) => Promise<void>): Promise<void> {
+    const [volume, { name: snapshot, newName }] = [this.volume(instance), change];
+    const own: JournalRecord =
+      newName === undefined
+        ? { kind: 'instance-snapshot', volume, snapshot }
+        : { kind: 'instance-snapshot-rename', volume, snapshot, newName };
+    return this.volumes.dependents.during(instance, change, (others) => work([own, ...others]));
   }
 
   checkName(_instance: InstanceRecord, name: string): void {
@@ -171,11 +168,6 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
       await this.volumes.dependents.rename(instance, name, newName, undo);
       await this.volumes.rename(this.specs.volumeOf(instance), name, newName);
     });
-  }
-
-  async deleteCopy(instance: InstanceRecord, name: string): Promise<void> {
-    await this.volumes.remove(this.specs.volumeOf(instance), name);
-    await this.volumes.dependents.remove(instance, name);
   }
 
   expiring(view: View, memberId: number): readonly ExpiringSnapshot[] {

@@ -131,13 +131,13 @@ describe('a snapshot', () => {
     expect(await slice.outcome(await slice.ask('POST', `${C1}/snapshots`, {}))).toBe('disk full');
     expect(((await slice.ok('GET', C1)) as Instance).status).toBe('Running');
     expect(await names()).toEqual(['snap0']);
-    expect([existsSync(copyOf('snap1')), slice.local.volumeIntents()]).toEqual([false, []]);
+    expect([existsSync(copyOf('snap1')), slice.local.journal.list()]).toEqual([false, []]);
   });
 
   test('does not overwrite an unknown directory', async () => {
     mkdirSync(copyOf('old'), { recursive: true });
     expect(await slice.outcome(await slice.ask('POST', `${C1}/snapshots`, { name: 'old' }))).toBe('Snapshot "c1/old" already exists');
-    expect([existsSync(copyOf('old')), slice.local.volumeIntents()]).toEqual([true, []]);
+    expect([existsSync(copyOf('old')), slice.local.journal.list()]).toEqual([true, []]);
   });
 
   test('can be forbidden by the project', async () => {
@@ -193,7 +193,7 @@ describe('changing a snapshot', () => {
     await done(slice.ask('DELETE', `${C1}/snapshots/snap1`));
     expect([await names(), existsSync(copyOf('.')), existsSync(link())]).toEqual([[], false, false]);
     expect((await slice.ask('DELETE', `${C1}/snapshots/snap1`)).status).toBe(404);
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
   });
 
   test('snapshots are renamed and deleted with their instance', async () => {
@@ -249,7 +249,7 @@ describe('restoring', () => {
     expect(generation).not.toBe(former);
     expect(slice.events.at(-1)?.lifecycle).toMatchObject({ action: 'instance-restored', context: { snapshot: 'c1/snap0' } });
     await restore('c1/snap0');
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
   });
 
   test('stops and starts a running instance', async () => {
@@ -278,7 +278,7 @@ describe('restoring', () => {
     slice.pools.failNext('restoreSnapshot', new Fault('internal', 'disk full'));
     expect(await slice.outcome(await slice.ask('PUT', C1, { restore: 'snap0' }))).toBe('disk full');
     expect([read(), ((await slice.ok('GET', C1)) as Instance).status]).toEqual(['now', 'Running']);
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
   });
 
   test('is refused for invalid requests', async () => {
@@ -323,21 +323,21 @@ describe('after a crash', () => {
   const restart = async (): Promise<void> => {
     await slice.stop();
     slice = await DaemonSlice.start(slice.dir);
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
   };
 
   test('a snapshot directory without rows is removed, and one with rows is kept', async () => {
     await take({ name: 'kept' });
     mkdirSync(copyOf('half'), { recursive: true });
-    slice.local.noteVolumeIntent(note, { snapshot: 'half' });
-    slice.local.noteVolumeIntent(note, { snapshot: 'kept' });
+    slice.leaveRecord(note, { snapshot: 'half' });
+    slice.leaveRecord(note, { snapshot: 'kept' });
     await restart();
     expect([await names(), existsSync(copyOf('half')), existsSync(copyOf('kept'))]).toEqual([['kept'], false, true]);
   });
 
   test('a snapshot whose rows are gone loses its files', async () => {
     await take();
-    slice.local.noteVolumeIntent(note, { snapshot: 'snap0' });
+    slice.leaveRecord(note, { snapshot: 'snap0' });
     await slice.store.transaction(async (tx) => void tx.run('DELETE FROM instances_snapshots'));
     await restart();
     expect([await names(), existsSync(copyOf('.')), existsSync(link())]).toEqual([[], false, false]);
@@ -345,7 +345,7 @@ describe('after a crash', () => {
 
   test('a renamed snapshot gets the name in its row', async () => {
     await take({ name: 'a' });
-    slice.local.noteVolumeIntent(note, { kind: 'rename', snapshot: 'a', value: 'b' });
+    slice.leaveRecord(note, { kind: 'rename', snapshot: 'a', value: 'b' });
     renameSync(copyOf('a'), copyOf('b'));
     await restart();
     expect([await names(), existsSync(copyOf('a')), existsSync(copyOf('b'))]).toEqual([['a'], true, false]);
@@ -354,12 +354,12 @@ describe('after a crash', () => {
   test('a renamed instance gets the name in its row, with its snapshots and symlinks', async () => {
     write('mine');
     await take();
-    slice.local.noteVolumeIntent(note, { kind: 'rename', value: 'c2' });
+    slice.leaveRecord(note, { kind: 'rename', value: 'c2' });
     renameSync(volume(), join(slice.dir, 'storage-pools/pool/containers/c2'));
     await restart();
     expect([read(), existsSync(copyOf('snap0')), existsSync(join(slice.dir, 'containers/c2'))]).toEqual(['mine', true, false]);
     await restore('snap0');
-    slice.local.noteVolumeIntent(note, { kind: 'rename', value: 'c2' });
+    slice.leaveRecord(note, { kind: 'rename', value: 'c2' });
     await slice.store.transaction(async (tx) => {
       tx.run("UPDATE instances SET name = 'c2' WHERE name = 'c1'");
       tx.run("UPDATE storage_volumes SET name = 'c2' WHERE name = 'c1'");
@@ -380,12 +380,12 @@ describe('after a crash', () => {
       write('restored');
     };
     replaceByHand();
-    slice.local.noteVolumeIntent(note, { kind: 'restore', value: 'a generation that was never stored' });
+    slice.leaveRecord(note, { kind: 'restore', value: 'a generation that was never stored' });
     await restart();
     expect([read(), existsSync(former)]).toEqual(['now', false]);
     replaceByHand();
     const { config } = (await slice.ok('GET', C1)) as Instance;
-    slice.local.noteVolumeIntent(note, { kind: 'restore', value: config['volatile.uuid.generation'] ?? '' });
+    slice.leaveRecord(note, { kind: 'restore', value: config['volatile.uuid.generation'] ?? '' });
     await restart();
     expect([read(), existsSync(former)]).toEqual(['restored', false]);
   });

@@ -2,29 +2,25 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Undo } from '@incus/base/undo.js';
 import { setInstanceStateful, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import type { Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../../storage/core/intent-log.js';
 import { eventOf } from '../core/instance-events.js';
 import { DiskSizes } from '../guest/disk-sizes.js';
-import { SnapshotRecovery } from '../intents/snapshot-recovery.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { LiveUpdate } from '../update/live-update.service.js';
 import type { RestorePlan } from './restore-planner.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /**
  * Restores the files, configuration and devices of a stopped instance. The old files are kept until the rows are committed. After a
- * crash, the generation ID in the intent note tells the next daemon which files belong to the rows.
+ * crash, the generation ID in the journal record tells the next daemon which files belong to the rows.
  */
 @Injectable()
 export class SnapshotRollback {
   constructor(
-    @StoreOf private readonly store: Store,
-    @Inject(IntentLog) private readonly intents: IntentLog,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(LiveUpdate) private readonly live: LiveUpdate,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(DiskSizes) private readonly sizes: DiskSizes,
@@ -35,36 +31,34 @@ export class SnapshotRollback {
   async run(caller: Caller, { instance, restored, snapshot }: RestorePlan, signal: AbortSignal): Promise<void> {
     const volume = this.specs.volumeOf(instance);
     const generation = restored.config['volatile.uuid.generation'] ?? '';
-    const note = { kind: 'restore', value: generation } as const;
-    await this.interrupted.settleEarlier(instance);
-    const steps = async (undo: Undo, restoreDependents: (undo: Undo, signal: AbortSignal) => Promise<void>): Promise<void> => {
-      // A VM's disk may have grown since the snapshot. It is restored with its old size.
-      const keepsSize = !INSTANCE_TYPES[instance.type].sharesKernel;
+    // A VM's disk may have grown since the snapshot. It is restored with its old size.
+    const keepsSize = !INSTANCE_TYPES[instance.type].sharesKernel;
+    const applyDevices = (undo: Undo): Promise<void> => {
       undo.add('restore the previous NICs', () => this.live.apply(restored, instance, { keepsSize }));
-      await this.live.apply(instance, restored, { keepsSize });
-      await this.volumes.restore(volume, snapshot.name, signal);
-      undo.add('restore the previous content', () => this.volumes.undoRestore(volume));
-      await restoreDependents(undo, signal);
+      return this.live.apply(instance, restored, { keepsSize });
+    };
+    const resize = async (undo: Undo): Promise<void> => {
       if (keepsSize) await this.live.resizeRoot(instance, restored, undo);
       await this.volumes.requireCountedSize(this.specs.volumeOf(restored));
-      await this.store.transaction(async (tx) => {
-        await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), restored);
-        // An earlier saved state belongs to the replaced disks.
-        await setInstanceStateful(tx, instance.id, snapshot.stateful);
-        await this.volumes.restoreRow(tx, volume, snapshot.name);
-        tx.emit(eventOf(caller, 'instance-restored', instance, { snapshot: `${instance.name}/${snapshot.name}` }));
-      });
     };
-    await this.volumes.dependentRestores.run(instance, { snapshot, generation }, ({ restore, committed }) =>
-      this.intents.run(
-        volume,
-        note,
-        (undo) => steps(undo, restore),
-        () => {
-          committed();
-          return this.volumes.finishRestore(volume);
+    const rows = async (tx: Tx): Promise<void> => {
+      await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), restored);
+      // An earlier saved state belongs to the replaced disks.
+      await setInstanceStateful(tx, instance.id, snapshot.stateful);
+      await this.volumes.restoreRow(tx, volume, snapshot.name);
+      tx.emit(eventOf(caller, 'instance-restored', instance, { snapshot: `${instance.name}/${snapshot.name}` }));
+    };
+    await this.volumes.dependentRestores.run(instance, { snapshot, generation, signal }, (dependents) =>
+      this.changes.run([
+        { apply: applyDevices },
+        {
+          records: [{ kind: 'instance-restore', volume, generation }],
+          apply: () => this.volumes.restore(volume, snapshot.name, signal),
+          rows,
         },
-      ),
+        ...dependents,
+        { apply: resize },
+      ]),
     );
     await this.sizes.reconcileRoot(instance.id, { overrides: true });
     await this.live.reattach(instance, restored);

@@ -22,10 +22,10 @@ export class ScheduledStartupSnapshots implements StartupSnapshots {
   async beforeStart(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     if (!isStartupScheduled(instance.expandedConfig['snapshots.schedule'] ?? '')) return;
     this.store.readNow((view) => requireAllowed(view, instance.project, 'snapshot'));
-    const now = await this.kind.settled(instance.id);
+    const now = this.store.readNow((view) => this.kind.owner(view, instance.id));
     const wanted = this.snapshots.plan(this.kind, now, UNNAMED);
     try {
-      await this.snapshots.takeInTurn(caller, this.kind, now, wanted, signal);
+      await this.snapshots.takeLocked(caller, this.kind, now, wanted, signal);
     } catch (cause) {
       throw new Fault('internal', `Failed taking startup snapshot: ${messageOf(cause)}`, {}, { cause });
     }

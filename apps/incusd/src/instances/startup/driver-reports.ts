@@ -4,7 +4,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { LostDisksService } from '../guest/lost-disks.service.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
-import { PowerTurns } from '../lifecycle/power-turns.js';
+import { PowerQueue } from '../lifecycle/power-queue.js';
 import { StartScriptlet } from '../lifecycle/start-scriptlet.js';
 
 /** Connects the instance drivers to the services that handle their reports. */
@@ -13,7 +13,7 @@ export class DriverReports {
   constructor(
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(GuestEndService) private readonly ends: GuestEndService,
-    @Inject(PowerTurns) private readonly turns: PowerTurns,
+    @Inject(PowerQueue) private readonly turns: PowerQueue,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Inject(LostDisksService) private readonly lostDisks: LostDisksService,
     @Inject(StartScriptlet) private readonly scriptlet: StartScriptlet,

@@ -13,7 +13,7 @@ import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
-import { MoveSettlement } from '../intents/move-settlement.js';
+import { MoveEnds } from '../migration/ends/move-ends.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
 
 /** A start mostly waits for other programs. */
@@ -29,7 +29,7 @@ export class InstanceAutostart {
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(MaintenancePower) private readonly power: MaintenancePower,
-    @Inject(MoveSettlement) private readonly moves: MoveSettlement,
+    @Inject(MoveEnds) private readonly moves: MoveEnds,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Inject(DriverFactsService) private readonly driverFacts: DriverFactsService,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -65,7 +65,7 @@ export class InstanceAutostart {
   private async startThose(isDue: (instance: InstanceRecord) => boolean, stopping: AbortSignal): Promise<void> {
     if (this.thisMember.isWitness) return;
     if (this.thisMember.isEvacuated) return;
-    await this.moves.untilNotedSettled();
+    await this.moves.untilRecovered();
     const waiting = this.own().filter((instance) => !this.runtime.isRunning(instance.id) && wantsAutostart(instance) && isDue(instance));
     for (const batch of startBatches(waiting)) {
       await atOnce(batch, STARTS_AT_ONCE, async (instance) => {

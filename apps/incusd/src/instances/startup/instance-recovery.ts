@@ -7,7 +7,8 @@ import { READY_KEY } from '../spec/volatile-keys.js';
 import { DeviceMonitor } from '../update/device-monitor.js';
 import { DriverReports } from './driver-reports.js';
 import { GuestDiscovery } from './guest-discovery.js';
-import { InterruptedChanges } from './interrupted-changes.js';
+import { Recovery } from '../../changes/recovery.js';
+import { INSTANCE_RECORDS } from './instance-handlers.js';
 
 /** At the start of the daemon: finishes or undoes what a crash interrupted, and finds the guests that still run. */
 @Injectable()
@@ -16,23 +17,21 @@ export class InstanceRecovery {
     @StoreOf private readonly store: Store,
     @Inject(DriverReports) private readonly drivers: DriverReports,
     @Inject(GuestDiscovery) private readonly guests: GuestDiscovery,
-    @Inject(InterruptedChanges) private readonly interrupted: InterruptedChanges,
+    @Inject(Recovery) private readonly recovery: Recovery,
     @Inject(DeviceMonitor) private readonly devices: DeviceMonitor,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
   async start(): Promise<void> {
     await this.drivers.open();
-    await this.interrupted.settleVolumes();
+    await this.recovery.ofKinds(...INSTANCE_RECORDS);
     await this.guests.findAtStartup(this.own());
     await this.forgetReadiness();
-    await this.interrupted.thawGuests();
+    await this.recovery.ofKinds('instance-freeze');
     this.devices.start();
-    this.interrupted.settleMoves();
   }
 
   async stop(): Promise<void> {
-    this.interrupted.stop();
     this.guests.stop();
     this.devices.stop();
     await this.drivers.close();

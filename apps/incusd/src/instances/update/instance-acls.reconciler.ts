@@ -116,7 +116,7 @@ export class InstanceAclsReconciler implements AclEnforcer {
   private async reconcileOne(instance: InstanceRecord): Promise<void> {
     const { id, name, project } = instance;
     try {
-      await this.runtime.exclusiveSoon(id, 'update', () => this.live.refresh(id));
+      await this.runtime.exclusiveSoon(id, 'update', () => this.live.refresh(id), { leavesFiles: true });
       this.failures.clear(objectOf(instance));
       this.resolveWarning(id);
     } catch (error) {

@@ -10,7 +10,7 @@ import {
   patchInstanceConfig,
   renameInstance,
 } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { instanceKey } from '../../access/qualified-names.js';
@@ -24,9 +24,9 @@ import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootVolumeOf } from '../core/root-volume.js';
 import { InstanceDevices } from '../devices/instance-devices.js';
-import { InstancePlaces } from '../intents/instance-places.js';
 import { BACKUP_EVENTS } from '../listing/backup-render.js';
 import { instanceById } from './instance-by-id.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /** Renames a stopped instance with its volume, backups and DNS names. */
 @Injectable()
@@ -34,7 +34,7 @@ export class InstanceRenameService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstancePlaces) private readonly places: InstancePlaces,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Inject(ExportFiles) private readonly backups: ExportFiles,
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
@@ -44,8 +44,7 @@ export class InstanceRenameService {
   check(instance: InstanceRecord, post: InstancePost): void {
     requireName(instanceNameError, post.name);
     if (this.runtime.isRunning(instance.id)) throw invalid('Renaming of running instance not allowed');
-    if (this.store.readNow((view) => findInstance(view, instance.project, post.name)) !== undefined)
-      throw conflict(`Name "${post.name}" already in use`);
+    this.store.readNow((view) => requireFreeName(view, instance, post.name));
   }
 
   /** Waits for running backups, because their files are named after the instance. */
@@ -60,34 +59,39 @@ export class InstanceRenameService {
       const volume = rootVolumeOf(instance);
       const cloudInitId = randomUUID();
       const newKey = instanceKey(instance.project, newName);
-      const renamed = { ...volume, name: newName, key: newKey };
-      await this.places.rename(volume, newName, async (undo) => {
+      const reserve = async (undo: Undo): Promise<void> => {
+        this.store.readNow((view) => requireFreeName(view, instance, newName));
         undo.add('restore the address reservations', () => Undo.run((inner) => this.devices.reserve(instance, inner)));
         await this.devices.reserve({ ...instance, name: newName }, undo);
-        await this.volumes.rename(volume, newName, newKey);
-        undo.add('rename the volume back', () => this.volumes.rename(renamed, instance.name, volume.key));
-        await this.backups.follow(instancePlace(volume.key), instancePlace(newKey));
-        undo.add('rename the backups back', () => this.backups.follow(instancePlace(newKey), instancePlace(volume.key)));
-        await this.store.transaction(async (tx) => {
-          if (findInstance(tx, instance.project, newName) !== undefined) throw conflict(`Name "${newName}" already in use`);
-          await renameInstance(tx, instance.id, newName);
-          await this.volumes.renameRow(tx, volume, newName);
-          await instanceBackups.followOwner(tx, instance.id, newName);
-          for (const backup of instanceBackups.list(tx, instance.id)) {
-            const context = { old_name: `${instance.name}/${backup.name}` };
-            tx.emit(exportEvent(caller, BACKUP_EVENTS, 'renamed', { ...instance, name: newName }, backup.name, context));
-          }
-          patchInstanceConfig(tx, instance.id, {
-            'volatile.apply_template': instance.config['volatile.apply_template'] ?? 'rename',
-            // A new instance ID makes cloud-init run again.
-            'volatile.cloud-init.instance-id': cloudInitId,
-          });
-          tx.emit(eventOf(caller, 'instance-renamed', { project: instance.project, name: newName }, { old_name: instance.name }));
+      };
+      const rows = async (tx: Tx): Promise<void> => {
+        requireFreeName(tx, instance, newName);
+        await renameInstance(tx, instance.id, newName);
+        await this.volumes.renameRow(tx, volume, newName);
+        await instanceBackups.followOwner(tx, instance.id, newName);
+        for (const backup of instanceBackups.list(tx, instance.id)) {
+          const context = { old_name: `${instance.name}/${backup.name}` };
+          tx.emit(exportEvent(caller, BACKUP_EVENTS, 'renamed', { ...instance, name: newName }, backup.name, context));
+        }
+        patchInstanceConfig(tx, instance.id, {
+          'volatile.apply_template': instance.config['volatile.apply_template'] ?? 'rename',
+          // A new instance ID makes cloud-init run again.
+          'volatile.cloud-init.instance-id': cloudInitId,
         });
-      });
+        tx.emit(eventOf(caller, 'instance-renamed', { project: instance.project, name: newName }, { old_name: instance.name }));
+      };
+      await this.changes.run([
+        { apply: reserve },
+        { records: [{ kind: 'instance-rename', volume, newName }], apply: () => this.volumes.rename(volume, newName, newKey), rows },
+        { apply: () => this.backups.follow(instancePlace(volume.key), instancePlace(newKey)) },
+      ]);
       // The reservations under the old name are released last, when the rename can no longer fail.
       await this.devices.release(instance);
       await this.devices.reattach(instance, { ...instance, name: newName });
     });
   }
+}
+
+function requireFreeName(view: View, { project }: InstanceRecord, name: string): void {
+  if (findInstance(view, project, name) !== undefined) throw conflict(`Name "${name}" already in use`);
 }

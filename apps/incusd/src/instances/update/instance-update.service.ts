@@ -22,7 +22,7 @@ import { GuestEvents } from '../guest/guest-events.js';
 import { configChanges, READY_KEY, withCloudInitId, withVolatile } from '../spec/volatile-keys.js';
 import { editedInstance } from './edited-instance.js';
 import { instanceById } from './instance-by-id.js';
-import { LiveUpdate, rootSizeOf } from './live-update.service.js';
+import { LiveUpdate } from './live-update.service.js';
 
 /** Changes the configuration of an instance, at the request of a client or after the change of a profile. */
 @Injectable()
@@ -53,7 +53,7 @@ export class InstanceUpdateService {
     options: { readonly announce: 'anonymously' | 'by-name' } = { announce: 'by-name' },
   ): Promise<void> {
     const { id } = await this.store.read((view) => getInstance(view, caller.project, name));
-    await this.runtime.exclusive(id, 'update', async () => {
+    const apply = async (): Promise<void> => {
       const { before, after } = await this.store.read((view) => {
         const current = instanceById(view, id);
         const put = change(current);
@@ -63,7 +63,6 @@ export class InstanceUpdateService {
       await this.checks.raw(after, { config: before.expandedConfig, devices: before.expandedDevices });
       const complete = withCloudInitId(before, await this.withDeviceKeys(before, after));
       const requestor = options.announce === 'by-name' ? caller : undefined;
-      await this.beforeResize(before, complete);
       await this.live.applyAndCommit(before, complete, () => this.storeUpdate(before, complete, requestor));
       this.guests.changed(before, complete);
       this.runtime.tellChange(id);
@@ -71,7 +70,8 @@ export class InstanceUpdateService {
       await this.live.confirm(before, complete);
       const warning = await this.balloons.follow(before, complete);
       if (warning !== undefined) caller.warn?.(warning);
-    });
+    };
+    await this.runtime.exclusive(id, 'update', apply, { leavesFiles: true });
   }
 
   /**
@@ -84,17 +84,12 @@ export class InstanceUpdateService {
     const complete = await this.withDeviceKeys(before, current);
     const changes = configChanges(current.config, complete.config);
     if (Object.keys(changes).length > 0) await this.store.transaction(async (tx) => patchInstanceConfig(tx, current.id, changes));
-    await this.beforeResize(before, complete);
     await this.live.apply({ ...before, name: current.name }, complete);
     await this.live.reattach(before, complete);
     this.guests.changed(before, complete);
     this.runtime.tellChange(before.id);
     // The change of a profile does not wait for each guest.
     void this.balloons.follow(before, complete);
-  }
-
-  private async beforeResize(before: InstanceRecord, after: InstanceRecord): Promise<void> {
-    if (rootSizeOf(before) !== rootSizeOf(after)) await this.runtime.requireOwnFiles(before.id);
   }
 
   /** Adds the volatile keys that new devices need, and removes those of removed devices. */

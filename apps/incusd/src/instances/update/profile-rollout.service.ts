@@ -81,7 +81,7 @@ export class ProfileRollout {
     // A stopped instance reads its keys at its next start. Only devices concern its addresses and its volume now.
     const devices = (): unknown => this.store.readNow((view) => findInstanceById(view, id))?.expandedDevices;
     if (!this.runtime.mayRun(id) && isDeepStrictEqual(before.expandedDevices, devices())) return;
-    await this.runtime.exclusiveSoon(id, 'update', () => this.updates.followProfile(before));
+    await this.runtime.exclusiveSoon(id, 'update', () => this.updates.followProfile(before), { leavesFiles: true });
   }
 
   /** An offline member is skipped: its instances read the new profile at their next start. */

@@ -53,8 +53,8 @@ test('a changed device reaches every instance, but not all at the same time', as
 });
 
 test('a request waits for the write of backup.yaml without a time limit', async () => {
+  const runtime = slice.get(InstanceRuntime);
   jest.useFakeTimers();
-  const runtime = new InstanceRuntime(new Map());
   const release = hold(runtime, 1, 'describe');
   const request = runtime.exclusiveSoon(1, 'update', async () => 'done');
   await jest.advanceTimersByTimeAsync(60_000);

@@ -6,14 +6,14 @@ import { PeerReconcilers, type Rollout } from '../../member/peer-reconcilers.js'
 import { StoreOf } from '../../store.port.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { NetworkAvailability } from '../state/network-availability.js';
-import { NetworkTurns } from '../state/network-turns.js';
+import { NetworkLock } from '../state/network-lock.js';
 
 /** Runs a change of an existing network. The work applies it to this host, commits it, and returns the network. */
 @Injectable()
 export class NetworkChanges {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(NetworkTurns) private readonly turns: NetworkTurns,
+    @Inject(NetworkLock) private readonly turns: NetworkLock,
     @Inject(NetworkAvailability) private readonly availability: NetworkAvailability,
     @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
     @Inject(PeerReconcilers) private readonly peers: PeerReconcilers,

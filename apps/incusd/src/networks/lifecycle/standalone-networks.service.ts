@@ -18,7 +18,7 @@ import { StoreOf } from '../../store.port.js';
 import { withoutEmpty } from '../core/network-config.js';
 import { OverlayNetworks } from '../ovn/overlay-networks.js';
 import { NetworkMaker } from '../reconcile/network-maker.js';
-import { NetworkTurns } from '../state/network-turns.js';
+import { NetworkLock } from '../state/network-lock.js';
 import { requireReferences } from './network-config-checks.js';
 import type { NewNetworkRequest } from './new-network-request.js';
 import { requireFreeParent } from './parent-use.js';
@@ -30,7 +30,7 @@ export class StandaloneNetworks {
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
-    @Inject(NetworkTurns) private readonly turns: NetworkTurns,
+    @Inject(NetworkLock) private readonly turns: NetworkLock,
     @Inject(NetworkMaker) private readonly maker: NetworkMaker,
     @Inject(OverlayNetworks) private readonly overlays: OverlayNetworks,
   ) {}

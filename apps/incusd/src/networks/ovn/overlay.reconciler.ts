@@ -3,7 +3,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
 import { DEVICE_TABLES } from '../core/device-tables.js';
-import { NetworkTurns } from '../state/network-turns.js';
+import { NetworkLock } from '../state/network-lock.js';
 import { NetworksHere } from '../state/networks-here.js';
 import { isOvnNetwork, OverlayRepair } from './overlay-repair.js';
 import { OvnSettings } from './ovn-settings.js';
@@ -32,7 +32,7 @@ export class OverlayReconciler {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(OvnSettings) private readonly settings: OvnSettings,
-    @Inject(NetworkTurns) private readonly turns: NetworkTurns,
+    @Inject(NetworkLock) private readonly turns: NetworkLock,
     @Inject(OverlayRepair) private readonly repair: OverlayRepair,
     @Inject(NetworksHere) private readonly here: NetworksHere,
     @Log private readonly log: Log,

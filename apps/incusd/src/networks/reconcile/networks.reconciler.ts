@@ -5,7 +5,7 @@ import type { ApplyFailure } from '../../member/apply-failures.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { DEVICE_TABLES } from '../core/device-tables.js';
-import { NetworkTurns } from '../state/network-turns.js';
+import { NetworkLock } from '../state/network-lock.js';
 import { NetworkApplier } from './network-applier.js';
 import { NetworkLeftovers } from './network-leftovers.js';
 
@@ -49,7 +49,7 @@ export class NetworksReconciler {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(NetworkTurns) private readonly turns: NetworkTurns,
+    @Inject(NetworkLock) private readonly turns: NetworkLock,
     @Inject(NetworkApplier) private readonly applier: NetworkApplier,
     @Inject(NetworkLeftovers) private readonly leftovers: NetworkLeftovers,
     @Log private readonly log: Log,

@@ -8,7 +8,7 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { Log } from '../../log.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
-import { ReplicaTurns } from './replica-turns.js';
+import { ReplicaLocks } from './replica-locks.js';
 import { Spares } from './spares.js';
 import { DIVERGED, snapshotLabel } from './volume-trees.js';
 
@@ -23,7 +23,7 @@ export class ReplicaSweeper {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(ReplicaTurns) private readonly turns: ReplicaTurns,
+    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
     @Inject(Spares) private readonly spares: Spares,
     @Log private readonly log: Log,
   ) {}

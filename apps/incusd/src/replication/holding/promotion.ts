@@ -15,7 +15,7 @@ import { specOf } from '../../storage/core/volume-names.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { failoverMessage } from '../core/failover-message.js';
-import { ReplicaTurns } from '../core/replica-turns.js';
+import { ReplicaLocks } from '../core/replica-locks.js';
 import { snapshotLabel, VolumeTrees } from '../core/volume-trees.js';
 
 /** Makes the volumes of an instance from its copy, after a failover or a move. Every step is safe to repeat. */
@@ -25,7 +25,7 @@ export class Promotion {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @Inject(ReplicaTurns) private readonly turns: ReplicaTurns,
+    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Log private readonly log: Log,
   ) {}

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { changeReplica, isTakingBack, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { ReplicaSweeper } from '../core/replica-sweeper.js';
-import { ReplicaTurns } from '../core/replica-turns.js';
+import { ReplicaLocks } from '../core/replica-locks.js';
 import { Demotion } from './demotion.js';
 import { Promotion } from './promotion.js';
 import { RescueSender } from './rescue-sender.js';
@@ -12,7 +12,7 @@ import { RescueSender } from './rescue-sender.js';
 export class RoleChanges {
   constructor(
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(ReplicaTurns) private readonly turns: ReplicaTurns,
+    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
     @Inject(Promotion) private readonly promotion: Promotion,
     @Inject(Demotion) private readonly demotion: Demotion,
     @Inject(RescueSender) private readonly rescue: RescueSender,

@@ -11,7 +11,7 @@ import {
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { refOf, specOf } from '../../storage/core/volume-names.js';
-import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { DIVERGED, type VolumeTrees } from '../core/volume-trees.js';
@@ -25,7 +25,7 @@ const successorOf = (view: View, { volume }: VolumeTrees): StorageVolumeRecord |
 export class StrayVolumes {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(WarningsService) private readonly warnings: WarningsService,
   ) {}
 

@@ -4,23 +4,23 @@ import { conflict } from '@incus/base/fault.js';
 import { handOverCopy } from '@incus/db/repositories/replication/failovers.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
-import { type MoveEnd, MoveSettlement } from '../../instances/intents/move-settlement.js';
+import { type MoveEnd, MoveEnds, moveEnd } from '../../instances/migration/ends/move-ends.js';
 import { MoveChecks } from '../../instances/migration/move/move-checks.js';
 import { MoveCleanup } from '../../instances/migration/move/move-cleanup.js';
 import { type MoveOptions, MovePlanner, type PlannedMove } from '../../instances/migration/move/move-planner.js';
 import { MoveRecords } from '../../instances/migration/move/move-records.js';
 import { planOn } from '../core/own-plan.js';
 
-const endOf = ({ plan, move }: PlannedMove): MoveEnd => ({ volume: plan.from, kind: 'departure', token: move.token });
+const endOf = ({ plan, move }: PlannedMove): MoveEnd => moveEnd('departure', plan.from, move.token);
 
-/** The rows and the intent of a move through a copy, which are those of any other move. Call each method inside the instance's turn. */
+/** The rows and the journal record of a move through a copy, which are those of any other move. Call each method inside the instance's turn. */
 @Injectable()
 export class Handover {
   constructor(
     @Inject(MoveChecks) private readonly checks: MoveChecks,
     @Inject(MovePlanner) private readonly planner: MovePlanner,
     @Inject(MoveRecords) private readonly records: MoveRecords,
-    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @Inject(MoveEnds) private readonly ends: MoveEnds,
     @Inject(MoveCleanup) private readonly cleanup: MoveCleanup,
   ) {}
 
@@ -29,10 +29,13 @@ export class Handover {
     return this.planner.plan(await this.checks.current(id), target, options);
   }
 
-  /** From here until {@link settle} the instance cannot start, although its turn is free. */
+  /** From here until {@link conclude} the instance cannot start, although its turn is free. */
   async open(planned: PlannedMove): Promise<void> {
-    this.settlement.note(endOf(planned));
-    await this.records.begin(planned);
+    await this.ends.begin(endOf(planned));
+    await this.records.begin(planned).catch(async (error: unknown) => {
+      await Promise.allSettled([this.ends.conclude(endOf(planned))]);
+      throw error;
+    });
   }
 
   /** @param mark The state that the target has received since {@link open}. */
@@ -50,8 +53,8 @@ export class Handover {
   }
 
   /** The rows decide: a commit that reported an error may still have been applied. @returns Whether the instance has moved. */
-  async settle(planned: PlannedMove): Promise<boolean> {
-    if (await this.settlement.settle(endOf(planned))) return false;
+  async conclude(planned: PlannedMove): Promise<boolean> {
+    if (await this.ends.conclude(endOf(planned))) return false;
     await this.cleanup.afterDeparture(planned);
     return true;
   }

@@ -4,10 +4,10 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { Store } from '@incus/db/store/store.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { refOf } from '../../storage/core/volume-names.js';
-import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
 import { planOn } from '../core/own-plan.js';
-import { inTurnsSoon } from '../core/turns-soon.js';
+import { LOCK_TIMEOUT_MS } from '../../changes/lock-wait.js';
 
 /** The custom volumes of an instance that is stopped for its move can be restored, and the target would not have that content. */
 @Injectable()
@@ -15,19 +15,20 @@ export class MovedVolumes {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
   ) {}
 
   /** Runs `commit` in the turns of the volumes. @throws Fault `conflict` if one is busy, or was restored since `sinceMs` */
   async whileUnchanged({ id, nodeId }: InstanceRecord, sinceMs: number, commit: () => Promise<void>): Promise<void> {
     const volumes = this.store.readNow((view) => planOn(view, id, nodeId)).volumes.filter(({ type }) => type === 'custom');
-    await inTurnsSoon(this.turns, volumes, { policy: { onlyReads: true } }, async () => {
+    const checkAndCommit = async (): Promise<void> => {
       for (const volume of volumes) {
         const { driver, spec } = this.mounts.usable(volume.pool);
         const replacedAtMs = (await driver.replicas?.replacedAtMs(spec, refOf(volume))) ?? 0;
         if (replacedAtMs >= sinceMs) throw conflict(`Volume "${volume.name}" was restored during the move of its instance`);
       }
       await commit();
-    });
+    };
+    await this.turns.runAll(volumes, checkAndCommit, { onlyReads: true, timeoutMs: LOCK_TIMEOUT_MS });
   }
 }

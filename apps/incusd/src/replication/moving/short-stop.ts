@@ -43,22 +43,23 @@ export class ShortStop {
         const instance = await this.checks.checkInTurn(id, target, options);
         attempt.wasRunning = this.runtime.isRunning(id);
         if (attempt.wasRunning) await this.restarts.stop(instance);
-        await this.runtime.requireOwnFiles(id);
-        attempt.planned = await this.handover.plan(id, target, options);
+        await this.runtime.recover(id);
+        const planned = await this.handover.plan(id, target, options);
         attempt.openedMs = Date.now();
-        await this.handover.open(attempt.planned);
+        await this.handover.open(planned);
+        attempt.planned = planned;
       });
     const mark = await update({ signal, onProgress, beforeMoment }).catch(fail);
     const { planned, wasRunning } = attempt;
     if (planned === undefined && !wasRunning) throw attempt.failure;
-    let isSettled = false;
+    let isConcluded = false;
     const finish = async (): Promise<Moved> => {
-      isSettled = true;
+      isConcluded = true;
       if (planned !== undefined && mark !== undefined)
         await this.volumes
           .whileUnchanged(planned.instance, attempt.openedMs, () => this.handover.commit(caller, planned, options, mark))
           .catch(fail);
-      if (planned !== undefined && (await this.handover.settle(planned))) {
+      if (planned !== undefined && (await this.handover.conclude(planned))) {
         if (mark === undefined) throw attempt.failure;
         return { instance: planned.instance, wasRunning };
       }
@@ -69,7 +70,7 @@ export class ShortStop {
       return await this.runtime.exclusive(id, 'move', finish);
     } finally {
       // The turn is refused after a failover, and while an NBD client is connected.
-      if (!isSettled && planned !== undefined) await this.handover.settle(planned);
+      if (!isConcluded && planned !== undefined) await this.handover.conclude(planned);
     }
   }
 }

@@ -9,7 +9,7 @@ import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { planOn } from '../core/own-plan.js';
 import type { Answer, Greeting, Held } from '../core/protocol.js';
-import { ReplicaTurns } from '../core/replica-turns.js';
+import { ReplicaLocks } from '../core/replica-locks.js';
 import { Spares } from '../core/spares.js';
 import { VolumeTrees } from '../core/volume-trees.js';
 import { serveCommands } from './commands.js';
@@ -23,7 +23,7 @@ export class CopyReception {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(ReplicaTurns) private readonly turns: ReplicaTurns,
+    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
     @Inject(Spares) private readonly spares: Spares,
   ) {}
 

@@ -4,7 +4,7 @@ import { Log } from '../../log.js';
 import type { WebSocketChannel } from '../../storage/migration/websocket-channel.js';
 import type { Greeting } from '../core/protocol.js';
 import { ReplicaSweeper } from '../core/replica-sweeper.js';
-import { ReplicaTurns } from '../core/replica-turns.js';
+import { ReplicaLocks } from '../core/replica-locks.js';
 import { CopyReception } from './copy-reception.js';
 import { RescueReception } from './rescue-reception.js';
 
@@ -12,7 +12,7 @@ import { RescueReception } from './rescue-reception.js';
 @Injectable()
 export class ReplicaSessions {
   constructor(
-    @Inject(ReplicaTurns) private readonly turns: ReplicaTurns,
+    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
     @Inject(CopyReception) private readonly copies: CopyReception,
     @Inject(RescueReception) private readonly rescues: RescueReception,
     @Inject(ReplicaSweeper) private readonly sweeper: ReplicaSweeper,

@@ -13,11 +13,11 @@ import { rootVolumeOf } from '../../instances/core/root-volume.js';
 import { snapshotEvent } from '../../instances/listing/snapshot-render.js';
 import { Log } from '../../log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../../storage/core/intent-log.js';
 import { planOn } from '../core/own-plan.js';
 import type { VolumeTrees } from '../core/volume-trees.js';
+import { ChangeRunner, type Step } from '../../changes/change-runner.js';
 
 /** The data has travelled already, so this is worth a longer wait than a request. */
 const PATIENCE_MS = 60_000;
@@ -37,8 +37,8 @@ export class RescuedSnapshots {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(VolumeTurns) private readonly volumeTurns: VolumeTurns,
-    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(VolumeLocks) private readonly volumeTurns: VolumeLocks,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Log private readonly log: Log,
   ) {}
@@ -46,30 +46,42 @@ export class RescuedSnapshots {
   async keep(rescue: Rescue): Promise<void> {
     const { instance, diverged, volumes } = rescue;
     const name = `failover-${diverged.since.slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}`;
-    const commit = (): Promise<void> => this.store.transaction((tx) => this.insertRows(tx, rescue, name));
-    const place = volumes.reduce((inner, trees) => () => this.placed(trees, rescue.mark, name, inner), commit);
-    const inTurn = (): Promise<void> => this.runtime.exclusiveSoon(instance.id, 'snapshot', place, PATIENCE_MS);
-    const custom = volumes.filter(({ volume }) => volume.type === 'custom');
-    await custom.reduce((inner, trees) => () => this.volumeTurns.run(trees.volume, inner), inTurn)();
+    const commit = (): Promise<void> =>
+      this.store
+        .transaction((tx) => this.insertRows(tx, rescue, name))
+        .catch(async (error: unknown) => {
+          // The rows of an earlier attempt may have been committed instead of these, with the same content.
+          if (!(await this.store.read((view) => volumes.some(({ volume }) => findVolumeSnapshot(view, volume.id, name) !== undefined))))
+            throw error;
+        });
+    const place = (): Promise<void> =>
+      this.changes.run(
+        volumes.map((trees) => this.step(trees, rescue, name)),
+        commit,
+      );
+    const custom = volumes.flatMap(({ volume }) => (volume.type === 'custom' ? [volume] : []));
+    await this.volumeTurns.runAll(custom, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', place, { timeoutMs: PATIENCE_MS }));
     this.volumes.link(rootVolumeOf(instance));
     this.log.info({ instance: instance.name, project: instance.project, snapshot: name }, 'saved the data of a lost member as a snapshot');
   }
 
-  /** The directory first, the row last, as for every snapshot. */
-  private placed(trees: VolumeTrees, mark: string, name: string, commit: () => Promise<void>): Promise<void> {
+  private step(trees: VolumeTrees, { instance, mark }: Rescue, name: string): Step {
     const { volume, driver, replicas, pool } = trees;
-    const snapshot = { ...trees.live, snapshot: name };
     if (this.store.readNow((view) => findVolumeSnapshot(view, volume.id, name)) !== undefined)
       throw conflict(`Snapshot "${volume.name}/${name}" already exists. Rename it`);
-    return this.intents.run(volume, { snapshot: name }, async (undo) => {
-      // An earlier attempt may have left it. The rows of that attempt can only be committed instead of these, with the same content.
-      if (!(await driver.snapshots.list(pool, trees.live)).includes(name)) await replicas.promoteSnapshot(pool, trees.tree(mark), snapshot);
-      undo.add('remove the snapshot', async () => {
-        if ((await this.store.read((view) => findVolumeSnapshot(view, volume.id, name))) === undefined)
-          await driver.snapshots.delete(pool, snapshot);
-      });
-      await commit();
-    });
+    const root = { pool: volume.pool, project: volume.project, name: volume.name, type: instance.type };
+    return {
+      records: [
+        volume.type === 'custom'
+          ? { kind: 'volume-snapshot', volume, snapshot: name }
+          : { kind: 'instance-snapshot', volume: root, snapshot: name },
+      ],
+      async apply() {
+        // An earlier attempt may have left it.
+        if (!(await driver.snapshots.list(pool, trees.live)).includes(name))
+          await replicas.promoteSnapshot(pool, trees.tree(mark), { ...trees.live, snapshot: name });
+      },
+    };
   }
 
   private async insertRows(tx: Tx, { instance: given, diverged, volumes }: Rescue, name: string): Promise<void> {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { ReplicaErrors } from '../core/replica-errors.js';
 import { CopySender, type SendOptions } from './copy-sender.js';
@@ -12,7 +12,7 @@ export type Update = (options: SendOptions) => Promise<string>;
 /** Every update of a copy goes through here: one at a time for each copy, with its error recorded. */
 @Injectable()
 export class CopyUpdates {
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     @Inject(ReplicaRows) private readonly rows: ReplicaRows,

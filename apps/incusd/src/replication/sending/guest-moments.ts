@@ -1,17 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
-import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../../instances/spec/spec-builder.js';
-import { VolumeTurns } from '../../storage/custom-volumes/volume-turns.js';
-import { LocalStoreOf } from '../../store.port.js';
+import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { DiskMoments } from '../../storage/core/disk-moments.port.js';
 import type { ReplicaLink } from '../core/replica-link.js';
-import { inTurnsSoon } from '../core/turns-soon.js';
 import type { VolumeUpdate } from './volume-update.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { LOCK_TIMEOUT_MS } from '../../changes/lock-wait.js';
 
 const PAUSE_MS_MAX = 30_000;
 const TOO_LONG = `The changed files of the instance cannot be sent within a pause of ${PAUSE_MS_MAX / 1000} s. Move its volumes to a zfs, btrfs or thin lvm pool`;
@@ -37,10 +36,10 @@ export interface MomentOrder {
 @Injectable()
 export class GuestMoments {
   constructor(
-    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(VolumeTurns) private readonly volumeTurns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly volumeTurns: VolumeLocks,
     @DiskMoments private readonly disks: DiskMoments,
   ) {}
 
@@ -102,7 +101,7 @@ export class GuestMoments {
   /** Keeps a restore away from the custom volumes of files. */
   private inVolumeTurns({ plan: { volumes }, link }: MomentOrder, work: () => Promise<void>): Promise<void> {
     const ofFiles = volumes.filter(({ type, contentType }) => type === 'custom' && contentType === 'filesystem');
-    return inTurnsSoon(this.volumeTurns, ofFiles, { signal: link.signal }, work);
+    return this.volumeTurns.runAll(ofFiles, work, { signal: link.signal, timeoutMs: LOCK_TIMEOUT_MS });
   }
 
   /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */
@@ -113,13 +112,19 @@ export class GuestMoments {
     if (updates.some(({ lastPassMs }) => lastPassMs > PAUSE_MS_MAX)) throw new Fault('internal', TOO_LONG);
     const [driver, spec, volume] = [this.runtime.driver(instance.type), this.specs.known(instance), this.specs.volumeOf(instance)];
     // After a crash, the next daemon resumes the guest.
-    this.local.noteVolumeIntent(volume, { kind: 'freeze' });
+    const record = { kind: 'instance-freeze', volume } as const;
+    await this.changes.begin(record);
     try {
       await driver.freeze(spec);
       await work();
     } finally {
-      if (this.isRunning(instance)) await driver.unfreeze(spec);
-      this.local.clearVolumeIntent(volume, { kind: 'freeze' });
+      await this.changes.end(record, async () => {
+        if (!this.isRunning(instance)) return;
+        await driver.unfreeze(spec).catch((error: unknown) => {
+          this.runtime.setFrozen(instance.id, true);
+          throw error;
+        });
+      });
     }
   }
 }

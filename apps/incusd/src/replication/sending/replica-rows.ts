@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import {
   changeReplica,
   insertReplica,
@@ -44,7 +44,7 @@ export function rowChanges({ instance, targets, replicas, unknown }: Replication
 export class ReplicaRows {
   /** By instance: the member that it is moving to. */
   readonly moveTargets = new Map<number, number>();
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
   /**
    * By instance: this member's row when the guest was put under the lease. Each start sees to that itself while that row lasts. An
    * instance that has left and come back may have started without rows, and then has a new one.
@@ -105,7 +105,9 @@ export class ReplicaRows {
       if (volumes.length > 0) this.lease.cover(key, undefined);
     } else if (own === undefined || this.leased.get(instance.id) !== own.id) {
       // In its turn, because a start that is under way may have seen no rows. A rename would have stopped it.
-      await this.runtime.exclusiveSoon(instance.id, 'update', async () => this.lease.cover(key, this.runtime.leaseEpoch));
+      await this.runtime.exclusiveSoon(instance.id, 'update', async () => this.lease.cover(key, this.runtime.leaseEpoch), {
+        leavesFiles: true,
+      });
       if (own !== undefined) this.leased.set(instance.id, own.id);
     }
   }

@@ -6,6 +6,9 @@ import { formatByteSizeIec } from '@incus/api/values/units.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { diskBytesIn, diskBytesOf, holdsDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
+import type { Step } from '../../changes/change-runner.js';
+import type { UsablePool } from './usable-pool.js';
+import { type OwnVolume, refOf } from './volume-names.js';
 
 /**
  * A disk that is copied, imported, restored or received has the size of its source, while a project's disk limit counts the configured `size`.
@@ -24,3 +27,12 @@ export async function requireCountedSize(
     `The new disk of ${quote(name)} has ${formatByteSizeIec(bytes)}, but project ${quote(project)} counts ${quote(config['size'] ?? '')} for its disk limit. Raise "size" first`,
   );
 }
+
+/** Follows a step that has given a custom volume new content. */
+export const countedSizeStep = (
+  store: Store,
+  { driver, spec }: UsablePool,
+  volume: Parameters<typeof requireCountedSize>[1] & OwnVolume,
+): Step => ({
+  apply: () => requireCountedSize(store, volume, driver.volumes.path(spec, refOf(volume))),
+});

@@ -1,6 +1,6 @@
-import type { VolumeIntent } from '@incus/db/local/local-store.js';
 import type { PlannedChange } from '@incus/drivers/storage/contract/volumes.js';
 import { port } from '../../port.js';
+import type { Place } from '../../changes/records.js';
 
 /** Protects the objects of the operator and of other programs in a pool. Implemented by the storage feature. */
 export interface ForeignObjects {
@@ -9,7 +9,10 @@ export interface ForeignObjects {
    * @param change `snapshot` is the one that is restored or deleted.
    * @throws Fault `conflict`: see `Volumes.checkForeignObjects`
    */
-  check(volume: VolumeIntent, change: Omit<PlannedChange, 'storedSnapshots'> & { readonly snapshot?: string }): Promise<void>;
+  check(
+    volume: Place & { readonly type: string },
+    change: Omit<PlannedChange, 'storedSnapshots'> & { readonly snapshot?: string },
+  ): Promise<void>;
 }
 
 export const ForeignObjects = port('ForeignObjects');

@@ -22,6 +22,9 @@ export interface NamedVolume {
   readonly name: string;
 }
 
+/** A volume whose place on disk is known. */
+export type OwnVolume = VolumeKey & Pick<StorageVolumeRecord, 'contentType'>;
+
 type Owned = Pick<VolumeKey, 'project' | 'type' | 'name'>;
 type OnDisk = Owned & { readonly contentType?: VolumeContentType };
 

@@ -18,9 +18,9 @@ import { capabilitiesOf } from '../core/usable-pool.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { KnownPools } from '../pools/known-pools.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { Retries } from '../core/retries.js';
+import { Retries } from '../../retries.js';
 import { refOf } from '../core/volume-names.js';
-import { VolumeTurns } from './volume-turns.js';
+import { VolumeLocks } from './volume-locks.js';
 
 /**
  * Custom volumes in pools where one member at a time can use a volume. The row names that member. It goes to the member whose instance
@@ -38,7 +38,7 @@ export class HeldVolumes {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(KnownPools) private readonly known: KnownPools,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Log log: Log,
   ) {
@@ -139,7 +139,7 @@ export class HeldVolumes {
     void this.releases.run(volume.id, async () => {
       if (!this.mounts.isUsable(volume.pool)) return;
       const { driver, spec } = this.mounts.usable(volume.pool);
-      await this.turns.run(volume, () => driver.volumes.deactivate(spec, refOf(volume)), { urgent: 'attach' });
+      await this.turns.run(volume, () => driver.volumes.deactivate(spec, refOf(volume)), { urgent: 'attach', givesUp: true });
     });
   }
 }

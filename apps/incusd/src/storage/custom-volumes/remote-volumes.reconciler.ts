@@ -13,9 +13,9 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { possibleWriter, takeFromOffline } from '../../member/volume-holders.js';
 import { StoreOf } from '../../store.port.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { Retries } from '../core/retries.js';
+import { Retries } from '../../retries.js';
 import { refOf } from '../core/volume-names.js';
-import { VolumeTurns } from './volume-turns.js';
+import { VolumeLocks } from './volume-locks.js';
 
 /** A restart of a member moves nothing. */
 const OFFLINE_MS = 20_000;
@@ -35,7 +35,7 @@ export class RemoteVolumesReconciler {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Log log: Log,
   ) {
     const isDue = (): boolean => this.offline().length > 0;

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
+import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { StorageVolume, StorageVolumesPost, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
@@ -22,25 +22,23 @@ import {
   listStorageVolumes,
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import type { Store, View, Tx } from '@incus/db/store/store.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { authorizerOf } from '../../access/authorizer.js';
 import { sees, seesInherited, seesPath } from '../../access/rights.js';
 import { StoreOf } from '../../store.port.js';
-import { ExportFiles } from '../exports/export-files.js';
-import { checkFree, findVolume, removeWithSnapshots, requestedContent, volumeEvent } from './custom-volumes.js';
+import { checkFree, findVolume, requestedContent, volumeEvent } from './custom-volumes.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { type NamedVolume, projectOfVolume, refOf, volumePlace, volumeType } from '../core/volume-names.js';
-import { VolumeNotes } from './volume-notes.js';
+import { type NamedVolume, projectOfVolume, refOf, volumeType } from '../core/volume-names.js';
 import { snapshotAsVolume, volumeSnapshotEvent } from './volume-snapshot-render.js';
-import { VolumeTurns } from './volume-turns.js';
+import { VolumeLocks } from './volume-locks.js';
 import { admitVolume } from '@incus/db/repositories/admission/admission.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
-import { UnfinishedRemovals } from './unfinished-removals.js';
 import { newVolumeConfig } from './volume-checks.js';
 import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /** What the ETag of a volume covers, in Incus' order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
@@ -54,11 +52,9 @@ export class StorageVolumesService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
-    @Inject(UnfinishedRemovals) private readonly unfinished: UnfinishedRemovals,
-    @Inject(ExportFiles) private readonly backups: ExportFiles,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
@@ -121,20 +117,16 @@ export class StorageVolumesService {
       checkFree(view, key);
       admitVolume(view, { ...key, config });
     });
-    await this.turns.run(key, () =>
-      this.notes.creation(key, async (undo) => {
-        await driver.volumes.create(spec, { ...refOf(key), config }, caller.signal);
-        undo.add('remove the volume', () => driver.volumes.delete(spec, refOf(key)));
-        await this.store.transaction(async (tx) => {
-          // Features may have changed since.
-          if (effectiveProject(tx, caller.project, 'storage.volumes') !== project)
-            throw conflict('The project was changed during the request; try again');
-          this.requireCreated(tx, pool);
-          await insertStorageVolume(tx, { ...key, description: post.description, createdAt: new Date().toISOString(), config });
-          tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
-        });
-      }),
-    );
+    const apply = (): Promise<void> => driver.volumes.create(spec, { ...refOf(key), config }, caller.signal);
+    const rows = async (tx: Tx): Promise<void> => {
+      // Features may have changed since.
+      if (effectiveProject(tx, caller.project, 'storage.volumes') !== project)
+        throw conflict('The project was changed during the request; try again');
+      this.requireCreated(tx, pool);
+      await insertStorageVolume(tx, { ...key, description: post.description, createdAt: new Date().toISOString(), config });
+      tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
+    };
+    await this.turns.run(key, () => this.changes.run([{ records: [{ kind: 'volume-creation', volume: key }], apply, rows }]));
   }
 
   /** The row goes first: from then on nothing can start to use the volume. */
@@ -149,28 +141,21 @@ export class StorageVolumesService {
       if (type === 'custom' && this.users(view, found).length > 0) throw invalid('The storage volume is still in use');
       return found;
     };
-    const work = async (): Promise<void> => {
-      await this.store.transaction(async (tx) => {
-        const found = unused(tx);
-        for (const { name } of listVolumeSnapshots(tx, found.id))
-          tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-deleted', found, name));
-        await deleteStorageVolume(tx, found.id);
-        tx.emit(volumeEvent(caller, 'storage-volume-deleted', found));
-      });
-      if (type === 'image') return await driver.images.delete(spec, volume.name);
-      await this.backups.removeAll(volumePlace(volume));
-      await removeWithSnapshots({ driver, spec }, refOf(volume)).catch((error: unknown) => {
-        this.unfinished.retry(volume);
-        throw faultFrom('The volume is deleted, and the server keeps trying to remove its data', error);
-      });
+    const rows = async (tx: Tx): Promise<void> => {
+      const found = unused(tx);
+      for (const { name } of listVolumeSnapshots(tx, found.id))
+        tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-deleted', found, name));
+      await deleteStorageVolume(tx, found.id);
+      tx.emit(volumeEvent(caller, 'storage-volume-deleted', found));
     };
     const remove = async (): Promise<void> => {
       await this.store.read(unused);
       // An unpacked image is a cache: the pool sets it aside where it can.
       await this.foreign.check(volume, { action: 'delete', setsAside: type === 'image' });
-      await (type === 'custom' ? this.notes.removal(volume, work) : work());
+      await this.changes.run([{ removes: type === 'custom' ? [{ kind: 'volume-creation', volume }] : [], rows }]);
+      if (type === 'image') await driver.images.delete(spec, volume.name);
     };
-    await this.turns.run(volume, remove, { urgent: 'delete' });
+    await this.turns.run(volume, remove, { urgent: 'delete', givesUp: true });
   }
 
   /** Which volumes of a pool belong to what the caller asked for. */

@@ -148,13 +148,13 @@ test('the error for a missing volume names it', async () => {
 
 test('the next start removes a directory that a crash left without a row, and only that', async () => {
   await create('whole');
-  slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'half', type: 'custom' });
-  slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'whole', type: 'custom' });
+  slice.leaveRecord({ pool: 'pool', project: 'default', name: 'half', type: 'custom' });
+  slice.leaveRecord({ pool: 'pool', project: 'default', name: 'whole', type: 'custom' });
   await slice.stop();
   const custom = join(slice.dir, 'storage-pools', 'pool', 'custom');
   mkdirSync(join(custom, 'default_half'));
   mkdirSync(join(custom, 'default_unknown'));
   slice = await DaemonSlice.start(slice.dir);
   expect([onDisk('default_half'), onDisk('default_whole'), onDisk('default_unknown')]).toEqual([false, true, true]);
-  expect(slice.local.volumeIntents()).toEqual([]);
+  expect(slice.local.journal.list()).toEqual([]);
 });

@@ -19,6 +19,6 @@ test('the data of a deleted volume goes by itself when it is no longer busy', as
   for (const reason of ['in use', 'still in use']) slice.pools.failNext('deleteVolume', conflict(reason));
   const { error } = await slice.ask('DELETE', '/1.0/storage-pools/pool/volumes/custom/busy');
   expect(error).toBe('The volume is deleted, and the server keeps trying to remove its data: in use');
-  await until(() => slice.local.volumeIntents().length === 0, 20_000, 'the removal');
+  await until(() => slice.local.journal.list().length === 0, 20_000, 'the removal');
   expect(existsSync(path)).toBe(false);
 });

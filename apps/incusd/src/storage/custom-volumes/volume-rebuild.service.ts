@@ -4,7 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import type { Store, View, Tx } from '@incus/db/store/store.js';
 import { COPIED_KEY } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, link } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
@@ -14,9 +14,9 @@ import { findVolume, volumeEvent } from './custom-volumes.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, type NamedVolume, refOf, volumeType } from '../core/volume-names.js';
-import { VolumeNotes } from './volume-notes.js';
-import { VolumeTurns } from './volume-turns.js';
+import { VolumeLocks } from './volume-locks.js';
 import { isUsedByRunning } from '../core/volume-users.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /** Empties a custom volume. It keeps its configuration, backups and users. After a crash it has all of its content or none. */
 @Injectable()
@@ -24,8 +24,8 @@ export class VolumeRebuildService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Inject(OperationsService) private readonly operations: OperationsService,
   ) {}
@@ -45,17 +45,14 @@ export class VolumeRebuildService {
   private async rebuild(caller: Caller, named: NamedVolume, signal: AbortSignal): Promise<void> {
     const volume = await this.store.read((view) => this.checked(view, caller, named));
     const { driver, spec } = this.mounts.usable(volume.pool);
-    const ref = refOf(volume);
-    await this.notes.restore({ driver, spec }, volume, async (undo) => {
-      await driver.volumes.empty(spec, { ...ref, config: volume.config }, signal);
-      undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, ref));
-      await this.store.transaction(async (tx) => {
-        const { id, description, config } = this.checked(tx, caller, named);
-        const { [COPIED_KEY]: _copied, ...kept } = config;
-        await updateStorageVolume(tx, id, { description, config: kept });
-        tx.emit(volumeEvent(caller, 'storage-volume-updated', volume));
-      });
-    });
+    const apply = (): Promise<void> => driver.volumes.empty(spec, { ...refOf(volume), config: volume.config }, signal);
+    const rows = async (tx: Tx): Promise<void> => {
+      const { id, description, config } = this.checked(tx, caller, named);
+      const { [COPIED_KEY]: _copied, ...kept } = config;
+      await updateStorageVolume(tx, id, { description, config: kept });
+      tx.emit(volumeEvent(caller, 'storage-volume-updated', volume));
+    };
+    await this.changes.run([{ records: [{ kind: 'volume-restore', volume }], apply, rows }]);
   }
 
   private checked(view: View, caller: Caller, named: NamedVolume): StorageVolumeRecord {

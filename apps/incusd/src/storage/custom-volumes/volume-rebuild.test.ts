@@ -32,5 +32,5 @@ test('a rebuild empties a volume and keeps its configuration, unless it has snap
   expect(await done('POST', `${VOLUMES}/container/c/rebuild`)).toBe('Storage volumes of type "container" cannot be rebuilt');
   expect(await done('POST', `${VOLUMES}/custom/v/snapshots`, { name: 's' })).toBe('');
   expect(await done('POST', `${VOLUMES}/custom/v/rebuild`)).toBe('Cannot rebuild custom volume with snapshots');
-  expect(slice.local.volumeIntents()).toEqual([]);
+  expect(slice.local.journal.list()).toEqual([]);
 });

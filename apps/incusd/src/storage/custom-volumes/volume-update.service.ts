@@ -10,7 +10,7 @@ import { StoreOf } from '../../store.port.js';
 import { findVolume, volumeEvent } from './custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { type NamedVolume, refOf } from '../core/volume-names.js';
-import { VolumeTurns } from './volume-turns.js';
+import { VolumeLocks } from './volume-locks.js';
 import { AttachedDisks } from '../core/attached-disks.port.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { StorageVolumesService } from './storage-volumes.service.js';
@@ -25,7 +25,7 @@ export class VolumeUpdateService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(StorageVolumesService) private readonly volumes: StorageVolumesService,
     @AttachedDisks private readonly attached: AttachedDisks,
   ) {}

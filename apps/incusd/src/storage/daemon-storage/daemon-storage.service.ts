@@ -5,7 +5,7 @@ import { Fault, faultFrom, messageOf, notImplemented } from '@incus/base/fault.j
 import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { LocalStore, VolumeIntent } from '@incus/db/local/local-store.js';
+import type { LocalStore } from '@incus/db/local/local-store.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
@@ -17,11 +17,14 @@ import { TreeCopier } from '@incus/drivers/storage/trees/tree-copy.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { Log } from '../../log.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { IntentLog } from '../core/intent-log.js';
 import { type DaemonFolder, DaemonFolders } from '../core/daemon-folders.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf } from '../core/volume-names.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { reconciling } from '../../changes/record-handler.js';
+import type { Place } from '../../changes/records.js';
+import { Recovery } from '../../changes/recovery.js';
 
 const KEYS: Readonly<Record<DaemonFolder, string>> = { backups: 'storage.backups_volume', images: 'storage.images_volume' };
 const FOLDERS: readonly DaemonFolder[] = ['backups', 'images'];
@@ -29,7 +32,6 @@ const FOLDERS: readonly DaemonFolder[] = ['backups', 'images'];
 const BACKUP_FOLDERS = ['custom', 'instances'];
 /** Entries that file systems create in an empty volume. */
 const NOT_CONTENT = new Set(['lost+found', '.zfs']);
-const CLEAR = { kind: 'clear' } as const;
 
 /**
  * Moves what the daemon keeps (`backups`, `images`) onto custom volumes and back, as `storage.*_volume` say.
@@ -37,7 +39,7 @@ const CLEAR = { kind: 'clear' } as const;
  * 1. The configuration decides where the content is. While it moves both places have all of it, and only when the
  *    configuration is stored the old one is emptied.
  * 2. INCUS_DIR/backups and INCUS_DIR/images are the content, or a link to the volume that has it.
- * 3. A volume with a note `clear` holds a copy that is no longer, or not yet, the daemon's: the next start empties it.
+ * 3. Both volumes have a journal record during the move. Afterwards the one that the daemon does not use is emptied.
  */
 @Injectable()
 export class DaemonStorageService {
@@ -46,12 +48,15 @@ export class DaemonStorageService {
   constructor(
     @StoreOf private readonly store: Store,
     @LocalStoreOf private readonly local: LocalStore,
-    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
+    @Inject(Recovery) private readonly recovery: Recovery,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(DaemonFolders) private readonly folders: DaemonFolders,
     @Log private readonly log: Log,
   ) {}
+
+  readonly handler = reconciling<'daemon-storage-move'>(({ volume }) => this.emptyAbandoned(volume));
 
   /** Checks that the volumes that a configuration adds are usable. @throws Fault */
   async validate(before: Readonly<ConfigMap>, after: Readonly<ConfigMap>): Promise<void> {
@@ -86,16 +91,13 @@ export class DaemonStorageService {
     for (const folder of FOLDERS) {
       const volume = config[KEYS[folder]] ?? '';
       try {
-        await (volume === '' ? this.comeHome(folder) : this.settleOn(folder, volume));
+        await (volume === '' ? this.comeHome(folder) : this.linkTo(folder, volume));
         if (folder === 'backups') await makeBackupFolders(this.folders.path(folder));
       } catch (error) {
         this.log.error({ err: error, folder, volume }, 'could not use the volume of a daemon directory');
       }
     }
-    await this.intents.recover(
-      (noted) => noted.type === 'custom' && noted.kind === 'clear',
-      (noted) => this.emptyAbandoned(noted),
-    );
+    await this.recovery.ofKinds('daemon-storage-move');
   }
 
   /** @param target POOL/VOLUME; empty: the directory itself. `source` likewise. */
@@ -112,23 +114,23 @@ export class DaemonStorageService {
         await (target === ''
           ? this.replaceLink(link, to, from, undo)
           : this.replaceByLink(link, to, source === '' ? undefined : from, undo));
-        if (source !== '') this.note(source, undo);
         await save();
       };
-      await (target === '' ? Undo.run(steps) : this.intents.run(intentOf(target), CLEAR, steps));
-      await this.leave(link, source).catch((error: unknown) =>
-        this.log.error(
-          { err: error, folder, source },
-          'could not delete the old files of a moved daemon directory; the next start retries it',
-        ),
+      const records = [source, target].flatMap((volume) =>
+        volume === '' ? [] : [{ kind: 'daemon-storage-move', volume: placeOf(volume) } as const],
       );
+      await this.changes.begin(...records);
+      try {
+        await Undo.run(steps);
+        if (source === '')
+          await rm(`${link}.old`, { recursive: true, force: true }).catch((error: unknown) =>
+            this.log.error({ err: error, folder }, 'could not delete the old files of a moved daemon directory; the next start retries it'),
+          );
+      } finally {
+        // A failure is logged, and retried in the background.
+        await Promise.allSettled(records.map((record) => this.changes.end(record, () => this.emptyAbandoned(record.volume))));
+      }
     });
-  }
-
-  /** This note outlives the change: it goes when the former volume is empty. */
-  private note(volume: string, undo: Undo): void {
-    this.local.noteVolumeIntent(intentOf(volume), CLEAR);
-    undo.add('delete the recovery note', () => this.local.clearVolumeIntent(intentOf(volume), CLEAR));
   }
 
   /** The directory, or the link to another volume, becomes a link to `to`. */
@@ -149,19 +151,13 @@ export class DaemonStorageService {
     undo.add('move the directory aside', () => rename(link, to));
   }
 
-  private async leave(link: string, source: string): Promise<void> {
-    if (source === '') await rm(`${link}.old`, { recursive: true, force: true });
-    else await this.emptyAbandoned(intentOf(source));
-  }
-
-  private async emptyAbandoned(intent: VolumeIntent): Promise<void> {
-    const key = { ...intent, type: 'custom' } as const;
+  private async emptyAbandoned(volume: Place): Promise<void> {
+    const key = { ...volume, type: 'custom' } as const;
     await this.turns.run(key, async () => {
-      const name = `${intent.pool}/${intent.name}`;
+      const name = `${volume.pool}/${volume.name}`;
       const config = this.local.config();
       const exists = this.store.readNow((view) => findStorageVolume(view, key)) !== undefined;
       if (exists && !FOLDERS.some((folder) => config[KEYS[folder]] === name)) await empty(this.pathOf(name));
-      this.local.clearVolumeIntent(intent, CLEAR);
     });
   }
 
@@ -181,7 +177,7 @@ export class DaemonStorageService {
     await rename(`${link}.old`, link);
   }
 
-  private async settleOn(folder: DaemonFolder, volume: string): Promise<void> {
+  private async linkTo(folder: DaemonFolder, volume: string): Promise<void> {
     const link = this.folders.path(folder);
     const path = this.pathOf(volume);
     if ((await typeOf(path)) !== 'directory') throw new Fault('unavailable', 'The directory of the volume is missing', { path });
@@ -247,7 +243,7 @@ function split(target: string): { readonly pool: string; readonly name: string }
   return { pool, name };
 }
 
-const intentOf = (target: string): VolumeIntent => ({ ...split(target), project: DEFAULT_PROJECT, type: 'custom' });
+const placeOf = (target: string): Place => ({ ...split(target), project: DEFAULT_PROJECT });
 
 const contentOf = async (path: string): Promise<string[]> => (await readdir(path)).filter((name) => !NOT_CONTENT.has(name));
 

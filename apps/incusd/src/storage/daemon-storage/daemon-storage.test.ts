@@ -27,7 +27,7 @@ const at = (...path: string[]): string => join(slice.dir, ...path);
 const volume = (name: string, ...path: string[]): string => at('storage-pools', 'pool', 'custom', `default_${name}`, ...path);
 const set = (config: Readonly<Record<string, string>>) => slice.ask('PATCH', '/1.0', { config });
 const isLink = (path: string): boolean => lstatSync(path).isSymbolicLink();
-const notes = (): unknown[] => slice.local.volumeIntents().filter(({ kind }) => kind === 'clear');
+const notes = (): unknown[] => slice.local.journal.list().filter(({ kind }) => kind === 'clear');
 const images = (): string => (isLink(at('images')) ? readlinkSync(at('images')) : 'a folder');
 
 beforeEach(() => writeFileSync(at('images', 'content'), 'of an image'));
@@ -116,8 +116,8 @@ test('a restart finds the volume again and repairs an interrupted move', async (
 
   // Stored, but killed before the old place was emptied.
   await set({ 'storage.backups_volume': 'pool/a' });
-  slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'b', type: 'custom' }, { kind: 'clear' });
-  slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'a', type: 'custom' }, { kind: 'clear' });
+  slice.leaveRecord({ pool: 'pool', project: 'default', name: 'b', type: 'custom' }, { kind: 'clear' });
+  slice.leaveRecord({ pool: 'pool', project: 'default', name: 'a', type: 'custom' }, { kind: 'clear' });
   writeFileSync(volume('b', 'copy'), '');
   writeFileSync(volume('a', 'kept'), '');
   await slice.stop();

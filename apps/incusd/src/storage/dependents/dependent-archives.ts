@@ -22,7 +22,7 @@ import { describeVolume } from '../volume-exports/volume-export-render.js';
 import { type ImportedVolume, VolumeImportService } from '../volume-exports/volume-import.service.js';
 import { refOf } from '../core/volume-names.js';
 import { type ArrivingVolume, freePlaceOf } from './dependent-arrivals.js';
-import { DependentTurns, type Owner } from './dependent-turns.js';
+import { DependentLocks, type Owner } from './dependent-locks.js';
 
 export interface PackedDependents {
   readonly described: readonly DependentBackupConfig[];
@@ -67,7 +67,7 @@ export class DependentArchives {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(DependentTurns) private readonly turns: DependentTurns,
+    @Inject(DependentLocks) private readonly turns: DependentLocks,
     @Inject(VolumeImportService) private readonly imports: VolumeImportService,
   ) {}
 

@@ -19,14 +19,12 @@ import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { demandInProject } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { nested } from '../core/nested.js';
-import { requireCountedSize } from '../core/counted-size.js';
 import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { requireFitToDepend } from '../core/dependent-rules.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { refOf } from '../core/volume-names.js';
-import { VolumeNotes } from '../custom-volumes/volume-notes.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
+import type { Step } from '../../changes/change-runner.js';
+import { countedSizeStep } from '../core/counted-size.js';
 
 /** A volume that is created with a new instance. */
 export interface ArrivingVolume {
@@ -40,7 +38,7 @@ export interface ArrivingVolume {
 
 export interface Arrivals {
   readonly volumes: readonly ArrivingVolume[];
-  /** Wraps the making of all volumes and the instance, once no turn is waited for. */
+  /** Wraps the making of all volumes and the instance, once all locks are held. */
   readonly still?: (work: () => Promise<void>) => Promise<void>;
 }
 
@@ -68,15 +66,13 @@ export class DependentArrivals {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
   ) {}
 
-  /** @param work Creates the instance, and calls `insertRows` first in its transaction. */
-  run(caller: Caller, { volumes, still }: Arrivals, work: (insertRows: (tx: Tx) => Promise<void>) => Promise<void>): Promise<void> {
-    const create = (): Promise<void> => work((tx) => insertRows(tx, caller, volumes));
-    if (volumes.length === 0) return create();
-    const makeAll = (): Promise<void> => nested(volumes, (one, inner) => this.make(one, inner), create);
+  /** @param work Creates the instance, with these steps before its own. */
+  run(caller: Caller, { volumes, still }: Arrivals, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
+    if (volumes.length === 0) return work([]);
+    const makeAll = (): Promise<void> => work(volumes.flatMap((one) => this.steps(caller, one)));
     const held = volumes.flatMap(({ volume, source }) => (source === undefined ? [volume] : [volume, source]));
     return this.turns.runAll(
       held,
@@ -100,22 +96,22 @@ export class DependentArrivals {
     }
   }
 
-  private make(arriving: ArrivingVolume, inner: () => Promise<void>): Promise<void> {
+  private steps(caller: Caller, arriving: ArrivingVolume): Step[] {
     const { volume } = arriving;
-    const { driver, spec } = this.mounts.usable(volume.pool);
-    return this.notes.creation(volume, async (undo) => {
-      await arriving.make(undo);
-      await requireCountedSize(this.store, volume, driver.volumes.path(spec, refOf(volume)));
-      await inner();
-    });
+    return [
+      {
+        records: [{ kind: 'volume-creation', volume }],
+        apply: (undo) => arriving.make(undo),
+        rows: (tx) => insertRows(tx, caller, arriving),
+      },
+      countedSizeStep(this.store, this.mounts.usable(volume.pool), volume),
+    ];
   }
 }
 
-async function insertRows(tx: Tx, caller: Caller, arriving: readonly ArrivingVolume[]): Promise<void> {
-  for (const { volume, snapshots } of arriving) {
-    await insertStorageVolume(tx, volume);
-    const { id: volumeId } = getStorageVolume(tx, volume);
-    for (const snapshot of snapshots) await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
-    tx.emit(volumeEvent(caller, 'storage-volume-created', volume, { type: 'custom' }));
-  }
+async function insertRows(tx: Tx, caller: Caller, { volume, snapshots }: ArrivingVolume): Promise<void> {
+  await insertStorageVolume(tx, volume);
+  const { id: volumeId } = getStorageVolume(tx, volume);
+  for (const snapshot of snapshots) await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
+  tx.emit(volumeEvent(caller, 'storage-volume-created', volume, { type: 'custom' }));
 }

@@ -2,48 +2,37 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { deleteStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
-import { ExportFiles } from '../exports/export-files.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
-import { nested } from '../core/nested.js';
-import { removeWithSnapshots, volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { refOf, volumePlace } from '../core/volume-names.js';
-import { VolumeNotes } from '../custom-volumes/volume-notes.js';
-import { DependentTurns, type Owner } from './dependent-turns.js';
+import { DependentLocks, type Owner } from './dependent-locks.js';
+import type { Step } from '../../changes/change-runner.js';
 
 /** Deletes the dependent volumes of an instance with it. */
 @Injectable()
 export class DependentRemoval {
   constructor(
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(DependentTurns) private readonly turns: DependentTurns,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
-    @Inject(ExportFiles) private readonly backups: ExportFiles,
+    @Inject(DependentLocks) private readonly turns: DependentLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
-  /** @param work Deletes the instance, and calls `deleteRows` in the same transaction. The files follow, or at the next start. */
-  run(caller: Caller | undefined, owner: Owner, work: (deleteRows: (tx: Tx) => Promise<void>) => Promise<void>): Promise<void> {
-    return this.turns.hold(owner, { urgent: 'delete' }, async (dependents) => {
-      const volumes = dependents.map(({ volume }) => volume);
-      for (const volume of volumes) await this.check(volume);
-      const deleteRows = async (tx: Tx): Promise<void> => {
-        for (const volume of volumes) {
-          await deleteStorageVolume(tx, volume.id);
-          tx.emit(volumeEvent(caller, 'storage-volume-deleted', volume));
-        }
-      };
-      const around = (volume: StorageVolumeRecord, inner: () => Promise<void>): Promise<void> =>
-        this.notes.removal(volume, async () => {
-          await inner();
-          await this.backups.removeAll(volumePlace(volume));
-          await removeWithSnapshots(this.mounts.usable(volume.pool), refOf(volume));
-        });
-      await nested(volumes, around, () => work(deleteRows));
+  /** @param work Deletes the instance, with these steps among its own. */
+  run(caller: Caller | undefined, owner: Owner, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
+    return this.turns.hold(owner, { urgent: 'delete', givesUp: true }, async (dependents) => {
+      for (const { volume } of dependents) await this.check(volume);
+      await work(
+        dependents.map(({ volume }) => ({
+          removes: [{ kind: 'volume-creation', volume }],
+          async rows(tx) {
+            await deleteStorageVolume(tx, volume.id);
+            tx.emit(volumeEvent(caller, 'storage-volume-deleted', volume));
+          },
+        })),
+      );
     });
   }
 

@@ -1,6 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import type { Undo } from '@incus/base/undo.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Dependent } from '@incus/db/repositories/storage/dependent-volumes.js';
@@ -10,22 +9,20 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import type { Store } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
-import { nested } from '../core/nested.js';
-import { requireCountedSize } from '../core/counted-size.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { refOf } from '../core/volume-names.js';
-import { type NotedRestore, VolumeNotes } from '../custom-volumes/volume-notes.js';
 import { snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
-import { DependentTurns, type Owner } from './dependent-turns.js';
+import { DependentLocks, type Owner } from './dependent-locks.js';
+import type { Step } from '../../changes/change-runner.js';
+import { countedSizeStep } from '../core/counted-size.js';
 
 type Snapshot = Pick<InstanceSnapshotRecord, 'name' | 'devices'>;
 
-export interface RestoreSteps {
-  /** Call before the commit of the new generation ID. */
-  readonly restore: (undo: Undo, signal: AbortSignal) => Promise<void>;
-  /** Call right after the commit. */
-  readonly committed: () => void;
+interface Restore {
+  readonly snapshot: Snapshot;
+  /** The instance's generation ID after the restore. */
+  readonly generation: string;
+  readonly signal: AbortSignal;
 }
 
 /** Restores the dependent volumes of an instance with it: all or none, also after a crash. */
@@ -34,8 +31,7 @@ export class DependentRestores {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(DependentTurns) private readonly turns: DependentTurns,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(DependentLocks) private readonly turns: DependentLocks,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
@@ -50,39 +46,24 @@ export class DependentRestores {
     }
   }
 
-  /** @param work Restores the instance. */
-  run(
-    owner: Owner,
-    { snapshot, generation }: { readonly snapshot: Snapshot; readonly generation: string },
-    work: (steps: RestoreSteps) => Promise<void>,
-  ): Promise<void> {
-    return this.turns.hold(owner, { urgent: 'restore' }, (dependents) => {
-      const volumes = restoredWith(snapshot, dependents);
-      const value = JSON.stringify({ instanceId: owner.id, generation } satisfies NotedRestore);
-      const around = (volume: StorageVolumeRecord, inner: () => Promise<void>): Promise<void> =>
-        this.notes.withInstance(volume, { kind: 'restore', value }, async () => {
-          const pool = this.mounts.usable(volume.pool);
-          await inner();
-          await pool.driver.volumes.finishRestore(pool.spec, refOf(volume));
-          await reconcileVolumeSize(this.store, pool, volume);
-        });
-      const steps: RestoreSteps = {
-        restore: (undo, signal) => this.restore(volumes, snapshot.name, undo, signal),
-        committed: () => {
-          for (const volume of volumes) this.notes.commitRestore(volume);
-        },
-      };
-      return nested(volumes, around, () => work(steps));
+  /** @param work Restores the instance, with these steps among its own. */
+  run(owner: Owner, restore: Restore, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
+    return this.turns.hold(owner, { urgent: 'restore' }, async (dependents) => {
+      const volumes = restoredWith(restore.snapshot, dependents);
+      await work(volumes.flatMap((volume) => this.steps(owner, volume, restore)));
+      for (const volume of volumes) await reconcileVolumeSize(this.store, this.mounts.usable(volume.pool), volume);
     });
   }
 
-  private async restore(volumes: readonly StorageVolumeRecord[], name: string, undo: Undo, signal: AbortSignal): Promise<void> {
-    for (const volume of volumes) {
-      const { driver, spec } = this.mounts.usable(volume.pool);
-      await driver.snapshots.restore(spec, snapshotRef(volume, name), signal);
-      undo.add('restore the previous content of a volume', () => driver.volumes.undoRestore(spec, refOf(volume)));
-      await requireCountedSize(this.store, volume, driver.volumes.path(spec, refOf(volume)));
-    }
+  private steps(owner: Owner, volume: StorageVolumeRecord, { snapshot, generation, signal }: Restore): Step[] {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    return [
+      {
+        records: [{ kind: 'volume-restore', volume, decidedBy: { instanceId: owner.id, generation } }],
+        apply: () => driver.snapshots.restore(spec, snapshotRef(volume, snapshot.name), signal),
+      },
+      countedSizeStep(this.store, { driver, spec }, volume),
+    ];
   }
 }
 

@@ -14,12 +14,13 @@ import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
-import { nested } from '../core/nested.js';
 import type { SnapshotChange } from '../snapshots/snapshot-kind.js';
-import { VolumeNotes } from '../custom-volumes/volume-notes.js';
-import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
+import { VolumeSnapshotKind, snapshotRecord } from '../volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
-import { currentDependents, DependentTurns, type Owner } from './dependent-turns.js';
+import { currentDependents, DependentLocks, type Owner } from './dependent-locks.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { LOCK_TIMEOUT_MS } from '../../changes/lock-wait.js';
+import type { JournalRecord } from '../../changes/records.js';
 
 /**
  * Gives each snapshot of an instance a snapshot of the same name and time on its dependent volumes. Their rows change in the transaction of
@@ -29,23 +30,23 @@ import { currentDependents, DependentTurns, type Owner } from './dependent-turns
 export class DependentSnapshots {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(DependentTurns) private readonly turns: DependentTurns,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(DependentLocks) private readonly turns: DependentLocks,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
-  /** Holds the volumes, and notes the change for each. @throws Fault `conflict` before `work` if a volume cannot follow */
-  during(owner: Owner, change: SnapshotChange, work: () => Promise<void>): Promise<void> {
-    return this.turns.holdSoon(owner, { onlyReads: true }, async (dependents) => {
+  /** Locks the volumes, and gives `work` a journal record for each. @throws Fault `conflict` before `work` if a volume cannot follow */
+  during(owner: Owner, change: SnapshotChange, work: (records: readonly JournalRecord[]) => Promise<void>): Promise<void> {
+    // The instance may be running, and an export can keep the volumes for hours.
+    return this.turns.hold(owner, { onlyReads: true, timeoutMs: LOCK_TIMEOUT_MS }, async (dependents) => {
       const { action, name: snapshot, newName } = change;
       const volumes = dependents.map(({ volume }) => volume);
       for (const volume of volumes) {
         if (action === 'delete') await this.foreign.check(volume, { action, snapshot });
         else await this.requireFree(volume, newName ?? snapshot);
       }
-      const intent = newName === undefined ? { snapshot } : ({ kind: 'rename', snapshot, value: newName } as const);
-      await nested(volumes, (volume, inner) => this.notes.withInstance(volume, intent, inner), work);
+      await work(volumes.map((volume) => snapshotRecord(volume, change)));
     });
   }
 
@@ -59,11 +60,6 @@ export class DependentSnapshots {
       await this.kind.renameCopy(volume, name, newName);
       undo.add('rename a volume snapshot back', () => this.kind.renameCopy(volume, newName, name));
     }
-  }
-
-  /** Safe to repeat. */
-  async remove(owner: Owner, name: string): Promise<void> {
-    for (const { volume } of this.turns.of(owner)) await this.kind.deleteCopy(volume, name);
   }
 
   async insertRows(tx: Tx, caller: Caller | undefined, owner: Owner, name: string, createdAt: string): Promise<void> {
@@ -88,10 +84,10 @@ export class DependentSnapshots {
       for (const { volume } of dependents.filter(({ device }) => devices.includes(device)))
         for (const { name, createdAt } of snapshots) {
           if (await this.kind.isOnDisk(volume, name)) continue;
-          await this.notes.snapshot(volume, name, async (undo) => {
-            await this.createOne(volume, name, undo, new AbortController().signal);
-            await this.store.transaction((tx) => insertRow(tx, undefined, volume, name, createdAt));
-          });
+          const apply = (undo: Undo): Promise<void> => this.createOne(volume, name, undo, new AbortController().signal);
+          await this.changes.run([
+            { records: [snapshotRecord(volume, { name })], apply, rows: (tx) => insertRow(tx, undefined, volume, name, createdAt) },
+          ]);
         }
     });
   }

@@ -52,7 +52,7 @@ afterEach(async () => {
     expect(await volumes(pool)).toEqual([]);
     for (const folder of ['custom', 'custom-snapshots']) expect(readdirSync(join(slice.dir, 'storage-pools', pool, folder))).toEqual([]);
   }
-  expect(slice.local.volumeIntents()).toEqual([]);
+  expect(slice.local.journal.list()).toEqual([]);
 });
 
 test('snapshots follow the instance, and cannot be changed on the volume', async () => {
@@ -93,7 +93,7 @@ test.each([
   const { config } = await slice.ok<Instance>('GET', '/1.0/instances/c');
   const instanceId = slice.store.readNow((view) => view.get<{ id: number }>('SELECT id FROM instances'))?.id;
   const value = JSON.stringify({ instanceId, generation: whose === 'its' ? config['volatile.uuid.generation'] : 'uncommitted' });
-  slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'restore', value });
+  slice.leaveRecord({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'restore', value });
   const pool = { name: 'pool', driver: 'dir', config: {}, path: join(slice.dir, 'storage-pools', 'pool') };
   await slice.pools.snapshots.restore(pool, { type: 'custom', diskName: 'default_v', snapshot: 's' }, new AbortController().signal);
   await snapshot('next');
@@ -177,9 +177,10 @@ test('both volumes keep their content if a source cannot be removed after a move
 });
 
 test('a committed restore counts, although its cleanup fails and the generation ID changes', async () => {
-  jest.spyOn(slice.pools.volumes, 'finishRestore').mockRejectedValueOnce(new Fault('internal', 'Busy'));
+  const busy = new Fault('internal', 'Busy');
+  jest.spyOn(slice.pools.volumes, 'finishRestore').mockRejectedValueOnce(busy).mockRejectedValueOnce(busy);
   expect(await restore('s')).toContain('Busy');
-  expect(slice.local.volumeIntents().filter(({ type }) => type === 'custom')).toMatchObject([{ kind: 'restore', value: '' }]);
+  expect(slice.local.journal.list().filter(({ type }) => type === 'custom')).toMatchObject([{ kind: 'restore', value: '' }]);
   writeFileSync(file(), 'live');
   await ok('DELETE', '/1.0/instances/c/snapshots/s');
   await ok('POST', '/1.0/instances/c/rebuild', { source: { type: 'none' } });
@@ -190,11 +191,14 @@ test('a committed restore counts, although its cleanup fails and the generation 
 test('a start and file access are refused while a failed restore of the volume cannot be undone', async () => {
   const instanceId = slice.store.readNow((view) => view.get<{ id: number }>('SELECT id FROM instances'))?.id;
   const value = JSON.stringify({ instanceId, generation: 'uncommitted' });
-  slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'restore', value });
+  slice.leaveRecord({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'restore', value });
   const busy = new Fault('internal', 'Busy');
-  jest.spyOn(slice.pools.volumes, 'undoRestore').mockRejectedValueOnce(busy).mockRejectedValueOnce(busy);
-  expect(await ask('DELETE', `${VOLUMES}/v/files?path=/note`)).toContain('An earlier restore of dependent volume "v"');
-  expect(await ask('PUT', '/1.0/instances/c/state', { action: 'start' })).toContain('An earlier restore of dependent volume "v"');
+  const undo = jest.spyOn(slice.pools.volumes, 'undoRestore').mockRejectedValue(busy);
+  expect(await ask('DELETE', `${VOLUMES}/v/files?path=/note`)).toContain('An earlier restore of "v" could not be completed: Busy');
+  expect(await ask('PUT', '/1.0/instances/c/state', { action: 'start' })).toContain(
+    'An earlier restore of "v" could not be completed: Busy',
+  );
+  undo.mockRestore();
 });
 
 test('a volume of the daemon cannot be dependent, in either order', async () => {
@@ -235,7 +239,7 @@ test('a snapshot is refused while an export holds the volume', async () => {
   });
   const exported = ask('POST', '/1.0/instances/c/backups', { name: 'b' });
   await isHeld;
-  expect(await ask('POST', '/1.0/instances/c/snapshots', { name: 'late' })).toContain('A dependent volume is busy');
+  expect(await ask('POST', '/1.0/instances/c/snapshots', { name: 'late' })).toContain('Volume "v" is busy');
   jest.restoreAllMocks();
   fail(new Fault('internal', 'Ended'));
   expect(await exported).toContain('Ended');

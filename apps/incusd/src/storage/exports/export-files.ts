@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { Settings } from '../../config/settings.js';
 import { DaemonFolders } from '../core/daemon-folders.js';
 import type { ExportPlace } from '../core/export-place.js';
@@ -20,7 +20,7 @@ const WORKING_PREFIX = 'incus_backup_';
  */
 @Injectable()
 export class ExportFiles {
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     @Inject(DaemonFolders) private readonly folders: DaemonFolders,

@@ -32,8 +32,6 @@ export interface ExportKind<O extends ExportOwner = ExportOwner> {
   /** Descriptions of the operations, and what an error of a creation begins with. */
   readonly texts: { readonly create: string; readonly rename: string; readonly remove: string; readonly failure: string };
   readonly table: BackupTable;
-  /** Finishes what a crash interrupted between owners and the files of their backups. Called at the start, before those are judged. */
-  settle(): Promise<void>;
   key(ownerId: number): OwnerKey;
   /** As it is now. @throws Fault `not-found` */
   owner(view: View, ownerId: number): O;

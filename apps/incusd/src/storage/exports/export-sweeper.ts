@@ -10,6 +10,7 @@ import type { ExportPlace } from '../core/export-place.js';
 import { ExportFiles } from './export-files.js';
 import type { ExportKind } from './export-kind.js';
 import { Exports } from './exports.js';
+import { Journal } from '../../changes/journal.js';
 
 const HOUR_MS = 3600 * 1000;
 
@@ -37,15 +38,16 @@ export class ExportSweeper {
     @Inject(Exports) private readonly exports: Exports,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Log private readonly log: Log,
+    @Inject(Journal) private readonly journal: Journal,
   ) {}
 
-  /** Runs before the instances are recovered, because their intents also concern backups. */
+  /** Call after the recovery of instances and volumes, which moves their exports. */
   async start(kinds: readonly ExportKind[]): Promise<void> {
     this.kinds = kinds;
     try {
       await this.files.clearWorking();
-      for (const kind of kinds) await kind.settle();
-      await this.removeHalfMade();
+      // The files may be under the other name of a pending rename or move.
+      if (this.journal.list('instance-rename', 'instance-move', 'volume-rename').length === 0) await this.removeHalfMade();
     } catch (error) {
       // The backups may be on a volume whose pool is not mounted yet. Then a missing file proves nothing.
       this.log.error({ err: error }, 'could not run backup maintenance');

@@ -1,4 +1,4 @@
-import { lchownSync, lstatSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { lchownSync, lstatSync, readdirSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { Settings } from '../../config/settings.js';
@@ -13,6 +13,12 @@ type Linked = Pick<InstanceVolume, 'type' | 'key'>;
 @Injectable()
 export class InstanceLinks {
   constructor(@Settings private readonly settings: Settings) {}
+
+  /** At the start of the daemon: a crash can leave a link under its temporary name. Instance names have no dots. */
+  removeHalfMade(): void {
+    const { containers } = this.settings.paths;
+    for (const name of readdirSync(containers)) if (name.endsWith('.new')) rmSync(join(containers, name), { force: true });
+  }
 
   link(volume: Linked, target: string): void {
     makeLink(this.pathOf(volume), target);

@@ -3,10 +3,11 @@ import type { Fill, VolumeContent } from '@incus/drivers/storage/contract/specs.
 import type { ImageFiles, ProgressReport } from '@incus/drivers/storage/contract/images.js';
 import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
 import type { VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Tx } from '@incus/db/store/store.js';
+import type { Tx, View } from '@incus/db/store/store.js';
 import { port } from '../../port.js';
 import type { DependentArrivals } from '../dependents/dependent-arrivals.js';
 import type { DependentRemoval } from '../dependents/dependent-removal.js';
+import type { RootVolume } from '../../changes/records.js';
 
 /** The root volume of an instance. */
 export interface InstanceVolume {
@@ -63,6 +64,8 @@ export interface InstanceVolumes {
   /** Follows a change of the root disk's `size` and `size.state`; empty: no limit. */
   setSize(volume: InstanceVolume): Promise<void>;
   setOwner(volume: InstanceVolume, ownerUid: number): Promise<void>;
+  /** Whether an instance has its files there: on this member, or on any member in a shared pool. */
+  isOwned(view: View, volume: RootVolume): boolean;
   /** Whether other members see it, too: then it can be started there without having been copied. */
   isShared(volume: Pick<InstanceVolume, 'pool'>): boolean;
   /** Removes the links to a shared volume and deactivates it, because a different member owns it now. */
@@ -79,18 +82,13 @@ export interface InstanceVolumes {
   borrow(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void>;
   /** Before the VM resumes at either end, or after it has ended there. Waits until the other member has let go. Safe to repeat. */
   settleLoan(volume: InstanceVolume, attached: readonly AttachedName[], resumes: boolean): Promise<void>;
-  /** Activates the volume. Call it before the directory is used. @throws Fault that names a volume that is damaged or locked */
+  /** Recovers the volume's pending changes, and activates it. Call it before the directory is used. @throws Fault that names a volume that is damaged or locked */
   reach(volume: InstanceVolume): Promise<void>;
   /** Absolute directory; the root file system is `rootfs` below it. */
   path(volume: InstanceVolume): string;
   usageBytes(volume: InstanceVolume): Promise<number | undefined>;
   /** See `Volumes.delegate`. `project` is that of the instance. */
   delegate(volume: VolumeKey): Promise<string | undefined>;
-  /**
-   * Finishes or undoes a failed restore of an instance's dependent volumes. Call in its turn, before a start or rebuild.
-   * @throws Fault `conflict` if that fails: a later attempt could discard what the instance has written by then
-   */
-  settleDependents(instanceId: number): Promise<void>;
   /** For disk devices with `pool=` and `source=`. @throws Fault `not-found`; `conflict` while an NBD client has the volume */
   custom(pool: string, project: string, name: string): Promise<AttachedVolume>;
   /**

@@ -30,9 +30,11 @@ import { InstanceLinks } from './instance-links.js';
 import type { AttachedName, AttachedVolume, FilledVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf as customRef } from '../core/volume-names.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { DependentArrivals } from '../dependents/dependent-arrivals.js';
 import { DependentRemoval } from '../dependents/dependent-removal.js';
+import { type RootVolume, instanceSubject } from '../../changes/records.js';
+import { Recovery } from '../../changes/recovery.js';
 
 const refOf = (volume: Pick<InstanceVolume, 'type' | 'key'>): VolumeRef => ({ type: volume.type, diskName: volume.key });
 
@@ -54,10 +56,11 @@ export class InstanceVolumesService implements InstanceVolumes {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(InstanceLinks) private readonly links: InstanceLinks,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(HeldVolumes) private readonly held: HeldVolumes,
     @Inject(DependentArrivals) readonly arrivals: DependentArrivals,
     @Inject(DependentRemoval) readonly removal: DependentRemoval,
+    @Inject(Recovery) private readonly recovery: Recovery,
   ) {}
 
   checkPool(pool: string): void {
@@ -159,6 +162,7 @@ export class InstanceVolumesService implements InstanceVolumes {
   }
 
   async setSize(volume: InstanceVolume): Promise<void> {
+    await this.recovery.beforeUse(instanceSubject(volume));
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.volumes.setSize(spec, { ...refOf(volume), config: configOf(volume, spec) });
   }
@@ -166,6 +170,12 @@ export class InstanceVolumesService implements InstanceVolumes {
   async setOwner(volume: InstanceVolume, ownerUid: number): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.volumes.prepare(spec, refOf(volume), ownerUid);
+  }
+
+  isOwned(view: View, volume: RootVolume): boolean {
+    const { pool, project, name, type } = volume;
+    const row = findStorageVolume(view, { pool, project, name, type });
+    return row !== undefined && (row.nodeId === this.mounts.memberId(view) || (this.mounts.isUsable(pool) && this.isShared(volume)));
   }
 
   isShared({ pool }: Pick<InstanceVolume, 'pool'>): boolean {
@@ -227,6 +237,7 @@ export class InstanceVolumesService implements InstanceVolumes {
   }
 
   async reach(volume: InstanceVolume): Promise<void> {
+    await this.recovery.beforeUse(instanceSubject(volume));
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.volumes.activate(spec, refOf(volume));
   }
@@ -251,10 +262,6 @@ export class InstanceVolumesService implements InstanceVolumes {
     return volume === undefined ? undefined : driver.volumes.delegate(spec, { ...customRef(volume), config: volume.config });
   }
 
-  settleDependents(instanceId: number): Promise<void> {
-    return this.turns.settleRestores(instanceId);
-  }
-
   async custom(pool: string, project: string, name: string): Promise<AttachedVolume> {
     const { driver, spec } = this.mounts.usable(pool);
     const volume = await this.store.read((view) => {
@@ -263,6 +270,7 @@ export class InstanceVolumesService implements InstanceVolumes {
       return findStorageVolume(view, { ...key, nodeId: this.mounts.memberId(view) }) ?? getStorageVolume(view, key);
     });
     await this.turns.requireNoNbd(volume, { urgent: 'attach', onlyReads: volume.contentType === 'iso' });
+    await this.turns.beforeUse(volume);
     await this.held.activate(volume);
     return {
       path: driver.volumes.path(spec, customRef(volume)),

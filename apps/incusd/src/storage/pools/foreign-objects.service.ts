@@ -1,23 +1,23 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { LocalStore, VolumeIntent } from '@incus/db/local/local-store.js';
 import { listInstanceSnapshotNames } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../store.port.js';
 import type { ForeignObjects } from '../core/foreign-objects.port.js';
 import { PoolMounts } from './pool-mounts.js';
 import { refOf, volumeType } from '../core/volume-names.js';
+import { Journal } from '../../changes/journal.js';
 
 @Injectable()
 export class ForeignObjectsService implements ForeignObjects {
   constructor(
     @StoreOf private readonly store: Store,
-    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(Journal) private readonly journal: Journal,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
   ) {}
 
-  async check({ pool, project, name, type }: VolumeIntent, { snapshot, ...change }: Parameters<ForeignObjects['check']>[1]): Promise<void> {
+  async check(...[{ pool, project, name, type }, { snapshot, ...change }]: Parameters<ForeignObjects['check']>): Promise<void> {
     // The change itself reports a pool that is unavailable, or a volume that is missing.
     if (!this.mounts.isUsable(pool)) return;
     const key = { pool, project, name, type: volumeType(type) };
@@ -34,7 +34,12 @@ export class ForeignObjectsService implements ForeignObjects {
       ...listVolumeSnapshots(view, id).map((snapshot) => snapshot.name),
       ...(type === 'custom' ? [] : listInstanceSnapshotNames(view, project, name)),
     ]);
-    const noted = this.local.volumeIntents().filter((one) => one.pool === pool && one.project === project && one.name === name);
-    return new Set([...stored, ...noted.flatMap(({ snapshot, value }) => [snapshot, value])]);
+    const journaled = this.journal
+      .list('instance-snapshot', 'instance-snapshot-rename', 'volume-snapshot', 'volume-snapshot-rename')
+      .filter(({ volume }) => volume.pool === pool && volume.project === project && volume.name === name);
+    return new Set([
+      ...stored,
+      ...journaled.flatMap((record) => ('newName' in record ? [record.snapshot, record.newName] : [record.snapshot])),
+    ]);
   }
 }

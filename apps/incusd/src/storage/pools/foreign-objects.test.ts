@@ -39,7 +39,7 @@ const state = async (): Promise<unknown> => ({
     .filter((path) => !path.includes('backup.yaml'))
     .sort(),
   events: slice.actions(),
-  notes: slice.local.volumeIntents(),
+  notes: slice.local.journal.list(),
 });
 
 const refresh = { type: 'copy', refresh: true };

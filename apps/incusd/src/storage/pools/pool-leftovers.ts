@@ -5,40 +5,31 @@ import { Fault } from '@incus/base/fault.js';
 import { unmountBelow } from '@incus/drivers/host/disks/mount.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
-import { IntentLog } from '../core/intent-log.js';
 import { KnownPools } from './known-pools.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
-
-/** The type of intent for a pool that is being created. Its value holds the driver and the configuration. */
-export const POOL_NOTE = 'pool';
+import type { RecordHandler } from '../../changes/record-handler.js';
+import { Recovery } from '../../changes/recovery.js';
 
 /** Removes what is left of pools whose creation a crash interrupted. */
 @Injectable()
 export class PoolLeftovers {
   constructor(
     @Inject(KnownPools) private readonly known: KnownPools,
-    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(Recovery) private readonly recovery: Recovery,
     @StorageDriversOf private readonly drivers: StorageDrivers,
     @Settings private readonly settings: Settings,
     @Log private readonly log: Log,
   ) {}
 
+  readonly handler: RecordHandler<'pool-creation'> = {
+    isCommitted: (_view, { name }) => this.known.byName().has(name),
+    undo: async (pool) => (await this.drivers.require(pool.driver)).pools.abandon(this.known.specOf(pool)),
+  };
+
   /** Call it before the pools are mounted. */
   async sweep(): Promise<void> {
-    await this.abandonHalfMade();
+    await this.recovery.ofKinds('pool-creation');
     await this.clearAbandoned();
-  }
-
-  /** A noted pool without a row was being made when the daemon died. */
-  private abandonHalfMade(): Promise<void> {
-    return this.intents.recover(
-      ({ type }) => type === POOL_NOTE,
-      async ({ pool: name, value }) => {
-        const made = JSON.parse(value) as { readonly driver: string; readonly config: Readonly<Record<string, string>> };
-        if (!this.known.byName().has(name))
-          await (await this.drivers.require(made.driver)).pools.abandon(this.known.specOf({ name, ...made }));
-      },
-    );
   }
 
   /**

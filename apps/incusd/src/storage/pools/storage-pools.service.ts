@@ -19,7 +19,8 @@ import {
   updateStoragePool,
 } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import type { Store, View, Tx } from '@incus/db/store/store.js';
+import { Locks } from '@incus/base/locks.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { may } from '../../access/authorizer.js';
 import { SERVER } from '../../access/entitlements.js';
@@ -27,13 +28,12 @@ import { seesPath } from '../../access/rights.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../core/intent-log.js';
 import { ClusteredPools } from './clustered-pools.service.js';
 import { PoolsReconciler } from './pools.reconciler.js';
-import { POOL_NOTE } from './pool-leftovers.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import { checkedPoolChange, checkNewPool, requireReachableBuckets, requireUnusedPool } from './pool-checks.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /** The status of a pool that is unusable on the member that answers. */
 const UNAVAILABLE = 'Unavailable';
@@ -48,12 +48,11 @@ export const storagePoolEtag = (pool: Pick<StoragePool, 'name' | 'driver' | 'des
 
 @Injectable()
 export class StoragePoolsService {
-  /** Names being created or removed right now: a second request for one is refused at once. */
-  private readonly busy = new Set<string>();
+  private readonly locks = new Locks();
 
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @StorageDriversOf private readonly drivers: StorageDrivers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(PoolsReconciler) private readonly reconciler: PoolsReconciler,
@@ -87,7 +86,7 @@ export class StoragePoolsService {
   async create(caller: Caller, post: StoragePoolsPost, target = ''): Promise<void> {
     checkNewPool(this.mounts, post);
     const announced = (context?: Readonly<Record<string, string>>) => poolEvent(caller, 'storage-pool-created', post.name, context);
-    await this.alone(post.name, async () => {
+    await this.locks.run(post.name, async () => {
       if (target !== '') await this.clustered.define(target, post, announced({ target }));
       else if (await this.store.read((view) => this.clustered.concerns(view, post))) await this.clustered.create(post, announced());
       else await this.createHere(caller, post);
@@ -104,17 +103,22 @@ export class StoragePoolsService {
     driver.pools.validate(post.config);
     const asked = this.mounts.specOf(post);
     const filled = { ...asked, config: { ...post.config, ...driver.pools.fillConfig(asked) } };
-    const note = { pool: post.name, project: '', name: '', type: POOL_NOTE };
-    const value = JSON.stringify({ driver: post.driver, config: filled.config });
-    await this.intents.run(note, { value }, async (undo) => {
-      const spec = { ...filled, config: await driver.pools.create(filled) };
+    let spec = filled;
+    const mount = (undo: Undo): Promise<void> => {
       undo.add('remove the pool', () => driver.pools.delete(spec));
-      await driver.pools.mount(spec);
-      await this.store.transaction(async (tx) => {
-        await insertStoragePool(tx, nodeId, { ...post, config: spec.config });
-        tx.emit(poolEvent(caller, 'storage-pool-created', post.name));
-      });
-    });
+      return driver.pools.mount(spec);
+    };
+    const rows = async (tx: Tx): Promise<void> => {
+      await insertStoragePool(tx, nodeId, { ...post, config: spec.config });
+      tx.emit(poolEvent(caller, 'storage-pool-created', post.name));
+    };
+    await this.changes.run([
+      {
+        records: [{ kind: 'pool-creation', name: post.name, driver: post.driver, config: filled.config }],
+        apply: async () => (spec = { ...filled, config: await driver.pools.create(filled) }),
+      },
+      { apply: mount, rows },
+    ]);
     this.mounts.setAvailable(post.name);
   }
 
@@ -129,7 +133,7 @@ export class StoragePoolsService {
       requireReachableBuckets(view, driver, current, put.config);
       return { current, put };
     };
-    await this.alone(name, async () => {
+    await this.locks.run(name, async () => {
       const baseRevision = this.store.revision;
       const { current, put } = await this.store.read(checked);
       const [before, after] = [this.mounts.specOf(current), this.mounts.specOf({ ...current, config: put.config })];
@@ -162,7 +166,7 @@ export class StoragePoolsService {
    * The row is marked first, which keeps new volumes out, and goes last: a removal that fails half way can be repeated.
    */
   async remove(caller: Caller, name: string): Promise<void> {
-    await this.alone(name, async () => {
+    await this.locks.run(name, async () => {
       const pool = await this.store.transaction(async (tx) => {
         const found = getStoragePool(tx, this.mounts.memberId(tx), name);
         requireUnusedPool(tx, found);
@@ -186,16 +190,6 @@ export class StoragePoolsService {
       });
       await this.clustered.confirm(caller, { baseRevision, isRemoval: true });
     });
-  }
-
-  private async alone(name: string, work: () => Promise<void>): Promise<void> {
-    if (this.busy.has(name)) throw new Fault('conflict', `Storage pool "${name}" is being created or deleted`);
-    this.busy.add(name);
-    try {
-      await work();
-    } finally {
-      this.busy.delete(name);
-    }
   }
 
   /** Configurations may hold secrets, so restricted callers get none. */

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { StoragePool } from '@incus/api/storage/storage-pool.js';
+import { storagePoolExists } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { PoolMounts } from './pool-mounts.js';
 
@@ -166,14 +167,14 @@ describe('a start of the daemon', () => {
 
   test('removes a pool whose creation a crash interrupted, and keeps one that was finished', async () => {
     await create('kept');
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
     for (const name of ['kept', 'never']) {
       const value = JSON.stringify({ driver: 'dir', config: { source: folder(name) } });
-      slice.local.noteVolumeIntent({ pool: name, project: '', name: '', type: 'pool' }, { value });
+      slice.leaveRecord({ pool: name, project: '', name: '', type: 'pool' }, { value });
     }
     const folders = ['buckets', 'containers', 'custom', 'images', 'virtual-machines'].flatMap((name) => [name, `${name}-snapshots`]);
     await restart(() => folders.forEach((name) => mkdirSync(join(folder('never'), name), { recursive: true })));
-    expect([existsSync(folder('kept')), existsSync(folder('never')), slice.local.volumeIntents()]).toEqual([true, false, []]);
+    expect([existsSync(folder('kept')), existsSync(folder('never')), slice.local.journal.list()]).toEqual([true, false, []]);
   });
 
   test('continues without a pool that cannot be mounted', async () => {
@@ -209,4 +210,10 @@ test('drivers find the row of an ISO volume by its name on disk', async () => {
   const { spec } = slice.get(PoolMounts).usable('one');
   const contentOf = (diskName: string) => spec.storedVolume?.({ type: 'custom', diskName })?.content;
   expect(['default_disc.iso', 'default_files.iso', 'default_disc'].map(contentOf)).toEqual(['iso', 'filesystem', undefined]);
+});
+
+test('parallel requests for one pool wait for each other', async () => {
+  const answers = await Promise.all([1, 2, 3].map(() => slice.ask('POST', '/1.0/storage-pools', { name: 'parallel', driver: 'dir' })));
+  expect(answers.map(({ error }) => error).sort()).toEqual(['', ...Array(2).fill(storagePoolExists().message)]);
+  await slice.ok('DELETE', '/1.0/storage-pools/parallel');
 });

@@ -1,9 +1,9 @@
 import type { Fault } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { VolumeIntent } from '@incus/db/local/local-store.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { OwnerKey } from '../core/owner-key.js';
+import type { JournalRecord, Place } from '../../changes/records.js';
 
 /** An instance or a custom volume, as far as its snapshots need to know it. */
 export interface SnapshotOwner {
@@ -51,15 +51,14 @@ export interface SnapshotKind<O extends SnapshotOwner = SnapshotOwner> {
   shown(owner: O): string;
   /** The configuration in force, with `snapshots.*`. */
   config(owner: O): ConfigMap;
-  /** The volume on disk, as recovery notes identify it. */
-  volume(owner: O): VolumeIntent;
+  volume(owner: O): Place & { readonly type: string };
   /**
    * Runs `work` when earlier changes of the owner have ended and what they left unfinished is completed.
    * @param work Gets the owner as it is then.
    */
   exclusive<T>(owner: O, work: (now: O) => Promise<T>): Promise<T>;
-  /** Wraps a change inside the owner's turn, for an owner whose snapshots include other volumes. */
-  around?(owner: O, change: SnapshotChange, work: () => Promise<void>): Promise<void>;
+  /** Gives `work` the journal records of a change, and holds the locks of the other volumes that the owner's snapshots include. */
+  withRecords(owner: O, change: SnapshotChange, work: (records: readonly JournalRecord[]) => Promise<void>): Promise<void>;
 
   /** @throws Fault `invalid` */
   checkName(owner: O, name: string): void;
@@ -79,8 +78,6 @@ export interface SnapshotKind<O extends SnapshotOwner = SnapshotOwner> {
   /** Undoes itself on failure. */
   copy(caller: Caller | undefined, owner: O, wanted: WantedSnapshot, signal: AbortSignal): Promise<void>;
   renameCopy(owner: O, name: string, newName: string): Promise<void>;
-  /** Safe to repeat. */
-  deleteCopy(owner: O, name: string): Promise<void>;
 
   /** Snapshots on a cluster member that expire at some time. */
   expiring(view: View, memberId: number): readonly ExpiringSnapshot[];

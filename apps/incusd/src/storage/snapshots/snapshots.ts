@@ -1,15 +1,15 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { expiryAfter, expiryOf } from '@incus/api/values/expiry.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { IntentLog } from '../core/intent-log.js';
 import { ReservedNames } from '../core/reserved-names.js';
-import type { SnapshotChange, SnapshotKind, SnapshotOwner, StoredSnapshot, WantedSnapshot } from './snapshot-kind.js';
+import type { SnapshotKind, SnapshotOwner, StoredSnapshot, WantedSnapshot } from './snapshot-kind.js';
 import { nextSnapshotName } from './snapshot-name.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
 
 /** A snapshot as a request describes it. */
 export interface RequestedSnapshot {
@@ -37,7 +37,7 @@ export class Snapshots {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(IntentLog) private readonly intents: IntentLog,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
@@ -79,7 +79,7 @@ export class Snapshots {
   }
 
   /** Must be called while nothing else changes the owner, as inside of {@link SnapshotKind.exclusive}. */
-  takeInTurn<O extends SnapshotOwner>(
+  takeLocked<O extends SnapshotOwner>(
     caller: Caller | undefined,
     kind: SnapshotKind<O>,
     owner: O,
@@ -103,12 +103,10 @@ export class Snapshots {
       const current = this.current(kind, now, snapshot);
       const { name } = current;
       if (this.isStored(kind, now, newName)) throw kind.nameTaken(now, newName, 'rename');
-      await around(kind, now, { action: 'rename', name, newName }, () =>
-        this.intents.run(kind.volume(now), { kind: 'rename', snapshot: name, value: newName }, async (undo) => {
-          await kind.renameCopy(now, name, newName);
-          undo.add('rename the snapshot back', () => kind.renameCopy(now, newName, name));
-          await this.store.transaction((tx) => kind.renameRow(tx, caller, now, current, newName));
-        }),
+      await kind.withRecords(now, { action: 'rename', name, newName }, (records) =>
+        this.changes.run([
+          { records, apply: () => kind.renameCopy(now, name, newName), rows: (tx) => kind.renameRow(tx, caller, now, current, newName) },
+        ]),
       );
     });
   }
@@ -120,11 +118,11 @@ export class Snapshots {
     owner: SnapshotOwner,
     snapshot: Pick<StoredSnapshot, 'id' | 'name'>,
   ): Promise<void> {
-    await kind.exclusive(owner, (now) => this.removeInTurn(caller, kind, now, snapshot));
+    await kind.exclusive(owner, (now) => this.removeLocked(caller, kind, now, snapshot));
   }
 
-  /** As {@link takeInTurn}. */
-  private async removeInTurn<O extends SnapshotOwner>(
+  /** As {@link takeLocked}. */
+  private async removeLocked<O extends SnapshotOwner>(
     caller: Caller | undefined,
     kind: SnapshotKind<O>,
     owner: O,
@@ -132,13 +130,8 @@ export class Snapshots {
   ): Promise<void> {
     const current = this.current(kind, owner, snapshot);
     await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: current.name });
-    await around(kind, owner, { action: 'delete', name: current.name }, () =>
-      this.intents.run(
-        kind.volume(owner),
-        { snapshot: current.name },
-        () => this.store.transaction((tx) => kind.deleteRow(tx, caller, owner, current)),
-        () => kind.deleteCopy(owner, current.name),
-      ),
+    await kind.withRecords(owner, { action: 'delete', name: current.name }, (removes) =>
+      this.changes.run([{ removes, rows: (tx) => kind.deleteRow(tx, caller, owner, current) }]),
     );
   }
 
@@ -151,7 +144,7 @@ export class Snapshots {
   ): Promise<void> {
     await this.foreign.check(kind.volume(owner), { action: 'replace' });
     for (const { name } of extra) await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: name });
-    for (const snapshot of extra) await this.removeInTurn(caller, kind, owner, snapshot);
+    for (const snapshot of extra) await this.removeLocked(caller, kind, owner, snapshot);
   }
 
   private take<O extends SnapshotOwner>(
@@ -173,15 +166,12 @@ export class Snapshots {
   ): Promise<void> {
     const { name } = wanted;
     kind.checkTaking(owner, wanted);
-    // A directory without a row is left for the operator: with a note, the next start would remove it.
+    // A directory without a row is left for the operator: with a journal record, recovery would remove it.
     if (this.isStored(kind, owner, name) || (await kind.isOnDisk(owner, name))) throw kind.nameTaken(owner, name, 'take');
     const createdAt = new Date().toISOString();
-    await around(kind, owner, { action: 'take', name }, () =>
-      this.intents.run(kind.volume(owner), { snapshot: name }, async (undo) => {
-        await kind.copy(caller, owner, wanted, signal);
-        undo.add('delete the snapshot', () => kind.deleteCopy(owner, name));
-        await this.store.transaction((tx) => kind.insertRow(tx, caller, owner, { ...wanted, createdAt }));
-      }),
+    const rows = (tx: Tx): Promise<void> => kind.insertRow(tx, caller, owner, { ...wanted, createdAt });
+    await kind.withRecords(owner, { action: 'take', name }, (records) =>
+      this.changes.run([{ records, apply: () => kind.copy(caller, owner, wanted, signal), rows }]),
     );
   }
 
@@ -201,10 +191,3 @@ export class Snapshots {
     return found;
   }
 }
-
-const around = <O extends SnapshotOwner>(
-  kind: SnapshotKind<O>,
-  owner: O,
-  change: SnapshotChange,
-  work: () => Promise<void>,
-): Promise<void> => kind.around?.(owner, change, work) ?? work();

@@ -33,19 +33,19 @@ import { compareSnapshots } from '../snapshots/compare-snapshots.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { copySource, type UsablePool } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { refOf, specOf } from '../core/volume-names.js';
-import { type OwnVolume, VolumeNotes } from '../custom-volumes/volume-notes.js';
-import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
+import { refOf, specOf, type OwnVolume } from '../core/volume-names.js';
+import { VolumeSnapshotKind, refreshRecords } from '../volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { isUsedByRunning } from '../core/volume-users.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
-import { requireCountedSize } from '../core/counted-size.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { refuseDependent } from '../core/dependent-rules.js';
 import { knownConfig } from '../core/known-config.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { countedSizeStep } from '../core/counted-size.js';
 
 /** What is copied: a volume, or one of its snapshots. */
 interface Source {
@@ -69,8 +69,8 @@ export class VolumeCopyService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
     @Inject(OperationsService) private readonly operations: OperationsService,
@@ -87,7 +87,7 @@ export class VolumeCopyService {
       project: caller.project,
       resources: {},
       run: (_operation, signal) =>
-        this.turns.runBoth(plan.source.volume, plan.target, () =>
+        this.turns.runAll([plan.source.volume, plan.target], () =>
           isRefresh ? this.refresh(caller, plan, signal) : this.carryOut(caller, plan, signal),
         ),
     });
@@ -126,22 +126,22 @@ export class VolumeCopyService {
     };
   }
 
-  /** Creates the directories first and the rows last, under an intent. Call it inside the turns of both volumes. */
+  /** Creates the directories first and the rows last. Call it while holding the locks of both volumes. */
   private async carryOut(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
     const { target } = plan;
     await this.store.read((view) => checkFree(view, target));
     const source = await this.current(plan.source);
     const snapshots = plan.withSnapshots ? await this.store.read((view) => listVolumeSnapshots(view, source.volume.id)) : [];
     await this.store.read((view) => admitArrivingVolume(view, { ...target, config: plan.config }, snapshots.length));
-    await this.notes.creation(target, async (undo) => {
-      await this.copyTrees({ source, target, config: plan.config, snapshots }, undo, signal);
-      const { driver, spec } = this.mounts.usable(target.pool);
-      await requireCountedSize(this.store, { ...target, config: plan.config }, driver.volumes.path(spec, refOf(target)));
-      await this.store.transaction(async (tx) => {
-        await this.insertRows(tx, plan, snapshots);
-        tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
-      });
-    });
+    const rows = async (tx: Tx): Promise<void> => {
+      await this.insertRows(tx, plan, snapshots);
+      tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
+    };
+    const apply = (undo: Undo): Promise<void> => this.copyTrees({ source, target, config: plan.config, snapshots }, undo, signal);
+    await this.changes.run([
+      { records: [{ kind: 'volume-creation', volume: target }], apply, rows },
+      countedSizeStep(this.store, this.mounts.usable(target.pool), { ...target, config: plan.config }),
+    ]);
   }
 
   /** Volume and snapshots on disk, whole or not at all. */
@@ -183,8 +183,7 @@ export class VolumeCopyService {
 
   /**
    * Makes the target what the source is: snapshots that it lacks or has otherwise are copied, those that the source has
-   * not are removed, then the content is replaced. What fails half-way leaves a volume that is complete, with some of
-   * the snapshots exchanged: the next refresh goes on from there.
+   * not are removed, then the content is replaced. After a failure the volume has its former content.
    */
   private async refresh(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
     const { target, excludeOlder } = plan;
@@ -204,63 +203,23 @@ export class VolumeCopyService {
     await this.store.read((view) => requireSnapshotsAllowed(view, target.project, missing.length));
     await this.snapshots.prepareRefresh(caller, this.kind, found.volume, extra);
     const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
-    const reconcileSize = (): Promise<void> => reconcileVolumeSize(this.store, this.mounts.usable(target.pool), target);
-    if (await this.replicate(caller, found.volume, missing, await from(source.snapshot?.name), signal)) return reconcileSize();
-    for (const snapshot of missing)
-      await this.addSnapshot(caller, { target, volumeId: found.volume.id, snapshot }, await from(snapshot.name), signal);
-    const { driver, spec } = this.mounts.usable(target.pool);
-    await this.notes.restore({ driver, spec }, target, async (undo) => {
+    const pool = this.mounts.usable(target.pool);
+    const { driver, spec } = pool;
+    const apply = async (undo: Undo): Promise<void> => {
+      const order = { snapshots: missing.map(({ name }) => name), refresh: true, signal };
+      if ((await driver.transfers.replicate?.(spec, specOf(found.volume), await from(source.snapshot?.name), order)) === true) return;
+      for (const { name } of missing) await this.copySnapshot(pool, target, name, await from(name), undo, signal);
       undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
       await driver.volumes.replace(spec, refOf(target), await from(source.snapshot?.name), signal);
-      await requireCountedSize(this.store, found.volume, driver.volumes.path(spec, refOf(target)));
-    });
-    await reconcileSize();
-  }
-
-  /** Refreshes content and snapshots in one step. @returns false when the driver cannot */
-  private async replicate(
-    caller: Caller,
-    target: StorageVolumeRecord,
-    missing: readonly StorageVolumeSnapshotRecord[],
-    source: CopySource,
-    signal: AbortSignal,
-  ): Promise<boolean> {
-    const { driver, spec } = this.mounts.usable(target.pool);
-    if (driver.transfers.replicate === undefined) return false;
-    const order = { snapshots: missing.map(({ name }) => name), refresh: true, signal };
-    let isDone = false;
-    await this.notes.restore({ driver, spec }, target, async (undo) => {
-      isDone = (await driver.transfers.replicate?.(spec, specOf(target), source, order)) === true;
-      if (!isDone) return;
-      undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
-      for (const snapshot of order.snapshots)
-        undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot }));
-      await requireCountedSize(this.store, target, driver.volumes.path(spec, refOf(target)));
-      await this.store.transaction(async (tx) => {
-        for (const snapshot of missing) {
-          await insertVolumeSnapshot(tx, { ...snapshot, volumeId: target.id });
-          tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
-        }
-      });
-    });
-    return isDone;
-  }
-
-  private async addSnapshot(
-    caller: Caller,
-    what: { readonly target: OwnVolume; readonly volumeId: number; readonly snapshot: StorageVolumeSnapshotRecord },
-    from: CopySource,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { target, volumeId, snapshot } = what;
-    const to = this.mounts.usable(target.pool);
-    await this.notes.snapshot(target, snapshot.name, async (undo) => {
-      await this.copySnapshot(to, target, snapshot.name, from, undo, signal);
-      await this.store.transaction(async (tx) => {
-        await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
+    };
+    const rows = async (tx: Tx): Promise<void> => {
+      for (const snapshot of missing) {
+        await insertVolumeSnapshot(tx, { ...snapshot, volumeId: found.volume.id });
         tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
-      });
-    });
+      }
+    };
+    await this.changes.run([{ records: refreshRecords(target, missing), apply, rows }, countedSizeStep(this.store, pool, found.volume)]);
+    await reconcileVolumeSize(this.store, pool, target);
   }
 
   private async copySnapshot(

@@ -55,7 +55,7 @@ afterEach(async () => {
     for (const { name, project } of volumes) await slice.ok('DELETE', `${base(pool)}/${name}?project=${project}`);
     expect(onDisk(pool)).toEqual([]);
   }
-  expect(slice.local.volumeIntents()).toEqual([]);
+  expect(slice.local.journal.list()).toEqual([]);
 });
 
 describe('a copy', () => {
@@ -96,7 +96,7 @@ describe('a copy', () => {
   test.each<FakeStep>(['createVolumeFromCopy', 'createSnapshot'])('leaves nothing when %s fails', async (step) => {
     slice.pools.failNext(step, new Fault('internal', 'disk full'));
     expect(await copy('other', 'w', {})).toBe('disk full');
-    expect([await known('other'), onDisk('other'), slice.local.volumeIntents()]).toEqual([[], [], []]);
+    expect([await known('other'), onDisk('other'), slice.local.journal.list()]).toEqual([[], [], []]);
   });
 
   test('that could not be undone is finished by the next start', async () => {
@@ -106,7 +106,7 @@ describe('a copy', () => {
     expect(onDisk('other')).toEqual(['default_w']);
     await slice.stop();
     slice = await DaemonSlice.start(slice.dir);
-    expect([onDisk('other'), slice.local.volumeIntents()]).toEqual([[], []]);
+    expect([onDisk('other'), slice.local.journal.list()]).toEqual([[], []]);
   });
 });
 
@@ -201,11 +201,11 @@ describe('a move', () => {
 
   test('that could not remove the former volume leaves that to the next start', async () => {
     slice.pools.failNext('deleteVolume', new Fault('internal', 'busy'));
-    expect(await move({ pool: 'other' })).toBe('busy');
+    expect(await move({ pool: 'other' })).toBe('The change is saved, and the server keeps trying to clean up after it: busy');
     expect([await known('pool'), onDisk('pool')]).toEqual([[], ['default_v']]);
     await slice.stop();
     slice = await DaemonSlice.start(slice.dir);
-    expect([onDisk('pool'), await known('other'), slice.local.volumeIntents()]).toEqual([[], ['v', 'v/s0'], []]);
+    expect([onDisk('pool'), await known('other'), slice.local.journal.list()]).toEqual([[], ['v', 'v/s0'], []]);
   });
 
   test.each([
@@ -234,11 +234,11 @@ describe('a move', () => {
 
   test.each([true, false])('that a crash interrupted is undone or finished: renamed on disk %p', async (wasRenamed) => {
     const value = JSON.stringify({ pool: 'pool', project: 'p', name: 'v', contentType: 'filesystem' });
-    slice.local.noteVolumeIntent({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'rename', value });
+    slice.leaveRecord({ pool: 'pool', project: 'default', name: 'v', type: 'custom' }, { kind: 'rename', value });
     await slice.stop();
     if (wasRenamed) renameSync(place('pool', 'custom', 'default_v'), place('pool', 'custom', 'p_v'));
     slice = await DaemonSlice.start(slice.dir);
-    expect([onDisk('pool'), slice.local.volumeIntents()]).toEqual([['default_v', 'default_v/s0'], []]);
+    expect([onDisk('pool'), slice.local.journal.list()]).toEqual([['default_v', 'default_v/s0'], []]);
   });
 });
 

@@ -15,7 +15,7 @@ import { StoreOf } from '../../store.port.js';
 import { activePath } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, refOf, volumePlace } from '../core/volume-names.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { describeVolume } from './volume-export-render.js';
 
 /** The layout of a custom volume in a backup, unless it is an ISO. */
@@ -38,13 +38,8 @@ export class VolumeExportKind implements ExportKind<StorageVolumeRecord> {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
   ) {}
-
-  /** `VolumeRecovery` has done it. */
-  settle(): Promise<void> {
-    return Promise.resolve();
-  }
 
   owner(view: View, id: number): StorageVolumeRecord {
     const volume = findVolumeById(view, id);

@@ -81,7 +81,7 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   for (const name of (await volumes()).filter((one) => !one.includes('/'))) await slice.ok('DELETE', `${BASE}/${name}`);
-  expect([readdirSync(place('custom')), readdirSync(place('custom-snapshots')), slice.local.volumeIntents()]).toEqual([[], [], []]);
+  expect([readdirSync(place('custom')), readdirSync(place('custom-snapshots')), slice.local.journal.list()]).toEqual([[], [], []]);
   expect([files(), readdirSync(folder()).filter((name) => name.startsWith('incus_backup_'))]).toEqual([[], []]);
 });
 

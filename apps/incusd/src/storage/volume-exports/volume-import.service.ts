@@ -16,7 +16,7 @@ import {
   isVolumeContentType,
   type NewStorageVolume,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import type { Store, View, Tx } from '@incus/db/store/store.js';
 import { type DescribedVolumeBackup, readVolumeBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
 import type { CheckedDisk } from '@incus/drivers/image/disks/disk-check.js';
 import { type ConversionOptions, writeDisk } from '@incus/drivers/image/disks/disk-image.js';
@@ -36,13 +36,13 @@ import { StoreOf } from '../../store.port.js';
 import { checkFree, removeWithSnapshots, volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf, specOf } from '../core/volume-names.js';
-import { VolumeNotes } from '../custom-volumes/volume-notes.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { layoutOf } from './volume-export-kind.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
-import { requireCountedSize } from '../core/counted-size.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { Undo } from '@incus/base/undo.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { countedSizeStep } from '../core/counted-size.js';
 
 type ImportedSnapshot = Omit<NewStorageVolumeSnapshot, 'volumeId'>;
 
@@ -63,8 +63,8 @@ export class VolumeImportService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(Uploads) private readonly uploads: Uploads,
   ) {}
 
@@ -261,18 +261,18 @@ export class VolumeImportService {
     fill: (to: RestoredVolume) => Promise<void>,
   ): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    const ref = refOf(volume);
     await this.store.read((view) => admitArrivingVolume(view, volume, snapshots.length));
-    await this.notes.creation(volume, async (undo) => {
-      await fill(this.restored(volume, undo, signal));
-      await requireCountedSize(this.store, volume, driver.volumes.path(spec, ref));
-      await this.store.transaction(async (tx) => {
-        await insertStorageVolume(tx, volume);
-        const { id: volumeId } = getStorageVolume(tx, volume);
-        for (const snapshot of snapshots) await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
-        tx.emit(volumeEvent(caller, 'storage-volume-created', volume, { type: 'custom' }));
-      });
-    });
+    const apply = (undo: Undo): Promise<void> => fill(this.restored(volume, undo, signal));
+    const rows = async (tx: Tx): Promise<void> => {
+      await insertStorageVolume(tx, volume);
+      const { id: volumeId } = getStorageVolume(tx, volume);
+      for (const snapshot of snapshots) await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
+      tx.emit(volumeEvent(caller, 'storage-volume-created', volume, { type: 'custom' }));
+    };
+    await this.changes.run([
+      { records: [{ kind: 'volume-creation', volume }], apply, rows },
+      countedSizeStep(this.store, { driver, spec }, volume),
+    ]);
   }
 }
 

@@ -12,7 +12,7 @@ import { findVolume, volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf, requireCustom } from '../core/volume-names.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 
 /** File access to custom volumes. `volume/snapshot` as the name gives read-only access to a snapshot. */
 @Injectable()
@@ -21,7 +21,7 @@ export class VolumeFiles implements FileTrees {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @EventHubOf private readonly events: EventHub,
   ) {}
 
@@ -37,7 +37,7 @@ export class VolumeFiles implements FileTrees {
     });
     if (this.daemonVolumes.uses(volume)) throw invalid('The volume is used by Incus itself');
     if (volume.contentType !== 'filesystem') throw invalid(`Custom volumes of content type ${quote(volume.contentType)} have no files`);
-    await this.turns.settleRestoreOf(volume);
+    await this.turns.beforeUse(volume);
     const { driver, spec } = this.mounts.usable(pool);
     const ref = refOf(volume);
     return {

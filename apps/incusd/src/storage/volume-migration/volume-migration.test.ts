@@ -51,7 +51,7 @@ beforeEach(async () => {
 afterEach(async () => {
   for (const pool of ['pool', 'other'])
     for (const name of (await known(pool)).filter((one) => !one.includes('/'))) await slice.ok('DELETE', `${base(pool)}/${name}`);
-  expect([readdirSync(place('other', 'custom')), slice.local.volumeIntents()]).toEqual([[], []]);
+  expect([readdirSync(place('other', 'custom')), slice.local.journal.list()]).toEqual([[], []]);
 });
 
 describe('a volume that comes from another server', () => {

@@ -18,7 +18,7 @@ import {
   insertStorageVolume,
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
 import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import type { MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
@@ -36,20 +36,21 @@ import { StoreOf } from '../../store.port.js';
 import { knownConfig } from '../core/known-config.js';
 import { compareSnapshots } from '../snapshots/compare-snapshots.js';
 import { Snapshots } from '../snapshots/snapshots.js';
-import { checkFree, removeWithSnapshots, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { checkFree, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { refOf, specOf } from '../core/volume-names.js';
-import { type OwnVolume, VolumeNotes } from '../custom-volumes/volume-notes.js';
-import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
-import { snapshotRef, volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { refOf, specOf, type OwnVolume } from '../core/volume-names.js';
+import { VolumeSnapshotKind, refreshRecords } from '../volume-snapshots/volume-snapshot-kind.js';
+import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { isUsedByRunning } from '../core/volume-users.js';
 import { travelTypes } from './volume-travel.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
-import { requireCountedSize } from '../core/counted-size.js';
+import type { Undo } from '@incus/base/undo.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { refuseDependent } from '../core/dependent-rules.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { countedSizeStep } from '../core/counted-size.js';
 
 type Arriving = Omit<NewStorageVolumeSnapshot, 'volumeId' | 'config' | 'description'>;
 
@@ -67,8 +68,8 @@ export class VolumeSinkService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(Migrations) private readonly migrations: Migrations,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
@@ -128,26 +129,27 @@ export class VolumeSinkService {
     );
     const config = sizedAs(offer, withPoolPresets(Object.fromEntries(presets), 'custom', post.config, target.contentType), target);
     this.store.readNow((view) => admitArrivingVolume(view, { ...target, config }, snapshots.length));
-    const ref = refOf(target);
-    await this.notes.creation(target, async (undo) => {
+    const apply = async (): Promise<void> => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: false, twice: false, signal };
       await pool.driver.transfers.receive(pool.spec, specOf({ ...target, config }), {
         ...order,
         diskBytesMax: largestDisk(offer),
         onProgress: progressOn(operation, target.name),
       });
-      undo.add('remove the volume', () => removeWithSnapshots(pool, ref));
-      await requireCountedSize(this.store, { ...target, config }, pool.driver.volumes.path(pool.spec, ref));
-      await this.store.transaction(async (tx) => {
-        const nodeId = this.mounts.memberId(tx);
-        const createdAt = new Date().toISOString();
-        await insertStorageVolume(tx, { ...target, nodeId, description: post.description, createdAt, config });
-        const { id: volumeId } = getStorageVolume(tx, target);
-        for (const snapshot of snapshots)
-          await insertVolumeSnapshot(tx, { ...snapshot, volumeId, ...this.described(target, index, snapshot) });
-        tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
-      });
-    });
+    };
+    const rows = async (tx: Tx): Promise<void> => {
+      const nodeId = this.mounts.memberId(tx);
+      const createdAt = new Date().toISOString();
+      await insertStorageVolume(tx, { ...target, nodeId, description: post.description, createdAt, config });
+      const { id: volumeId } = getStorageVolume(tx, target);
+      for (const snapshot of snapshots)
+        await insertVolumeSnapshot(tx, { ...snapshot, volumeId, ...this.described(target, index, snapshot) });
+      tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
+    };
+    await this.changes.run([
+      { records: [{ kind: 'volume-creation', volume: target }], apply, rows },
+      countedSizeStep(this.store, pool, { ...target, config }),
+    ]);
   }
 
   /** A refresh replaces files and snapshots, and keeps the volume's configuration. */
@@ -175,7 +177,7 @@ export class VolumeSinkService {
     const withSnapshots = offered.length > 0 && !post.source.volume_only;
     const { type, index } = await this.agree(peer, offer, target, snapshots, { refresh: true, withSnapshots });
     const ref = refOf(target);
-    await this.notes.restore(pool, target, async (undo) => {
+    const apply = async (undo: Undo): Promise<void> => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: true, twice: false, signal };
       undo.add('put the former content back', () => pool.driver.volumes.undoRestore(pool.spec, ref));
       await pool.driver.transfers.receive(pool.spec, specOf(volume), {
@@ -183,16 +185,14 @@ export class VolumeSinkService {
         diskBytesMax: largestDisk(offer),
         onProgress: progressOn(operation, target.name),
       });
-      for (const { name } of snapshots)
-        undo.add('remove a snapshot', () => pool.driver.snapshots.delete(pool.spec, snapshotRef(target, name)));
-      await requireCountedSize(this.store, volume, pool.driver.volumes.path(pool.spec, ref));
-      await this.store.transaction(async (tx) => {
-        for (const snapshot of snapshots) {
-          await insertVolumeSnapshot(tx, { ...snapshot, volumeId: volume.id, ...this.described(target, index, snapshot) });
-          tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
-        }
-      });
-    });
+    };
+    const rows = async (tx: Tx): Promise<void> => {
+      for (const snapshot of snapshots) {
+        await insertVolumeSnapshot(tx, { ...snapshot, volumeId: volume.id, ...this.described(target, index, snapshot) });
+        tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
+      }
+    };
+    await this.changes.run([{ records: refreshRecords(target, snapshots), apply, rows }, countedSizeStep(this.store, pool, volume)]);
     await reconcileVolumeSize(this.store, pool, volume);
   }
 

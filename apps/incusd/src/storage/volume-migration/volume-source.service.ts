@@ -24,7 +24,7 @@ import { activePath, type UsablePool } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { describeVolume } from '../volume-exports/volume-export-render.js';
 import { addressOf, type NamedVolume, refOf, requireCustom } from '../core/volume-names.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { travelTypes } from './volume-travel.js';
 
 interface Sent {
@@ -45,7 +45,7 @@ export class VolumeSourceService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(Migrations) private readonly migrations: Migrations,
   ) {}
 

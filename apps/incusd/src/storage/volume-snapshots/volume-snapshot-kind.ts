@@ -3,7 +3,6 @@ import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { snapshotNameError } from '@incus/api/values/names.js';
-import type { VolumeIntent } from '@incus/db/local/local-store.js';
 import {
   deleteVolumeSnapshot,
   insertVolumeSnapshot,
@@ -16,13 +15,23 @@ import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
 import { volumeOwner } from '../core/owner-key.js';
-import type { ExpiringSnapshot, SnapshotKind, StoredSnapshot, WantedSnapshot } from '../snapshots/snapshot-kind.js';
+import type { ExpiringSnapshot, SnapshotKind, StoredSnapshot, WantedSnapshot, SnapshotChange } from '../snapshots/snapshot-kind.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf } from '../core/volume-names.js';
-import { VolumeTurns } from '../custom-volumes/volume-turns.js';
+import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { snapshotRef, volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { refuseDependent, refuseInstanceSnapshot } from '../core/dependent-rules.js';
+import type { CustomVolume, JournalRecord } from '../../changes/records.js';
+
+export const snapshotRecord = (volume: CustomVolume, { name: snapshot, newName }: Omit<SnapshotChange, 'action'>): JournalRecord =>
+  newName === undefined ? { kind: 'volume-snapshot', volume, snapshot } : { kind: 'volume-snapshot-rename', volume, snapshot, newName };
+
+/** A refresh replaces the content of a volume, and adds snapshots. */
+export const refreshRecords = (volume: CustomVolume, added: readonly { readonly name: string }[]): JournalRecord[] => [
+  { kind: 'volume-restore', volume },
+  ...added.map(({ name }) => snapshotRecord(volume, { name })),
+];
 
 /** The parts of snapshots that are specific to custom volumes. */
 @Injectable()
@@ -33,7 +42,7 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
   ) {}
 
@@ -51,8 +60,16 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
     return volume.config;
   }
 
-  volume({ pool, project, name, type }: StorageVolumeRecord): VolumeIntent {
-    return { pool, project, name, type };
+  volume(volume: StorageVolumeRecord): StorageVolumeRecord {
+    return volume;
+  }
+
+  withRecords(
+    volume: StorageVolumeRecord,
+    change: SnapshotChange,
+    work: (records: readonly JournalRecord[]) => Promise<void>,
+  ): Promise<void> {
+    return work([snapshotRecord(volume, change)]);
   }
 
   async exclusive<T>(volume: StorageVolumeRecord, work: (now: StorageVolumeRecord) => Promise<T>, { onlyReads = true } = {}): Promise<T> {

@@ -16,24 +16,24 @@ import {
   updateVolumeSnapshot,
 } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import type { Store, View, Tx } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { VolumeNotes } from '../custom-volumes/volume-notes.js';
 import { requireAllowed } from '../core/restrictions.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { findVolume } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { addressOf, diskName, type NamedVolume, projectOfVolume, requireCustom, refOf } from '../core/volume-names.js';
+import { addressOf, diskName, type NamedVolume, projectOfVolume, requireCustom } from '../core/volume-names.js';
 import { isUsedByRunning } from '../core/volume-users.js';
 import { VolumeSnapshotKind } from './volume-snapshot-kind.js';
 import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
-import { requireCountedSize } from '../core/counted-size.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { refuseInstanceSnapshot } from '../core/dependent-rules.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { countedSizeStep } from '../core/counted-size.js';
 
 interface Found {
   readonly volume: StorageVolumeRecord;
@@ -45,7 +45,7 @@ interface Found {
 export class VolumeSnapshotsService {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(VolumeNotes) private readonly notes: VolumeNotes,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
@@ -141,17 +141,16 @@ export class VolumeSnapshotsService {
         if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances');
         if (findVolumeSnapshot(view, volume.id, name) === undefined) throw notFound('Snapshot not found');
       });
-      const ref = snapshotRef(volume, name);
-      await this.notes.restore({ driver, spec }, volume, async (undo) => {
-        await driver.snapshots.restore(spec, ref, caller.signal);
-        undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(volume)));
-        await requireCountedSize(this.store, volume, driver.volumes.path(spec, refOf(volume)));
-      });
-      await reconcileVolumeSize(this.store, { driver, spec }, volume);
-      await this.store.transaction(async (tx) => {
+      const apply = (): Promise<void> => driver.snapshots.restore(spec, snapshotRef(volume, name), caller.signal);
+      const rows = async (tx: Tx): Promise<void> => {
         const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume)];
         tx.emit(lifecycleEvent(caller, { action: 'storage-volume-restored', path, project: volume.project, context: { snapshot: name } }));
-      });
+      };
+      await this.changes.run([
+        { records: [{ kind: 'volume-restore', volume }], apply, rows },
+        countedSizeStep(this.store, { driver, spec }, volume),
+      ]);
+      await reconcileVolumeSize(this.store, { driver, spec }, volume);
     };
     await this.kind.exclusive(found, restore, { onlyReads: false });
   }

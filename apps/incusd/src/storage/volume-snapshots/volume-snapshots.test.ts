@@ -70,7 +70,7 @@ describe('a snapshot', () => {
   test('leaves nothing when the copy fails', async () => {
     slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
     expect(await take('v1', { name: 'broken' })).toBe('disk full');
-    expect([await names('v1'), slice.local.volumeIntents()]).toEqual([['v1/snap0', 'v1/own'], []]);
+    expect([await names('v1'), slice.local.journal.list()]).toEqual([['v1/snap0', 'v1/own'], []]);
   });
 
   test('is renamed, described and deleted', async () => {
@@ -121,14 +121,14 @@ test('the next start finishes what a crash interrupted', async () => {
   await take('c', { name: 'kept' });
   await take('c', { name: 'renamed' });
   const volume = { pool: 'pool', project: 'default', name: 'c', type: 'custom' };
-  slice.local.noteVolumeIntent(volume, { snapshot: 'kept' });
-  slice.local.noteVolumeIntent(volume, { snapshot: 'half' });
-  slice.local.noteVolumeIntent(volume, { kind: 'rename', snapshot: 'renamed', value: 'new' });
-  slice.local.noteVolumeIntent(volume, { kind: 'restore' });
+  slice.leaveRecord(volume, { snapshot: 'kept' });
+  slice.leaveRecord(volume, { snapshot: 'half' });
+  slice.leaveRecord(volume, { kind: 'rename', snapshot: 'renamed', value: 'new' });
+  slice.leaveRecord(volume, { kind: 'restore' });
   await slice.stop();
   const folder = join(slice.dir, 'storage-pools', 'pool', 'custom-snapshots', 'default_c');
   mkdirSync(join(folder, 'half'));
   renameSync(join(folder, 'renamed'), join(folder, 'new'));
   slice = await DaemonSlice.start(slice.dir);
-  expect([onDisk('c'), slice.local.volumeIntents()]).toEqual([['kept', 'renamed'], []]);
+  expect([onDisk('c'), slice.local.journal.list()]).toEqual([['kept', 'renamed'], []]);
 });

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { invalid } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/disks/block-device.js';
 import { DamagedTrees } from './damaged-trees.js';
@@ -68,7 +68,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   private readonly bare = new Set<string>();
   /** Failed steps that could not be taken back, by their notes: see {@link rejoinDisk}. */
   private readonly halfDone = new Map<string, Step>();
-  private readonly rejoining = new KeyedTurns();
+  private readonly rejoining = new Locks();
   /** The future volume of each staged tree, if known. */
   protected readonly planned = new Map<string, VolumeSpec>();
 

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { numberOf } from '../../host/disks/block-device.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { unlinkDevices } from '../block/device-links.js';
@@ -39,7 +39,7 @@ export class SharedTrees extends TreesWithDisks {
   private readonly held = new Set<string>();
   /** Paths of the volumes that {@link leave} has not finished with, for example because a snapshot was open. */
   private readonly leaving = new Set<string>();
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
   private readonly claims: VolumeClaims;
   private readonly loans: DiskLoans;
 

@@ -1,7 +1,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { readNote, writeNote } from '../../host/files/note-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { HOLDS } from '../layout/volume-layout.js';
@@ -31,7 +31,7 @@ const SUFFIX = '.rename';
 export class DoubtfulRenames {
   private readonly directory: string;
   private readonly open = new Map<string, Rename>();
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     private readonly pool: PoolSpec,

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import type { VolumeRef } from '../contract/specs.js';
 import type { HeldImages } from './held-images.js';
 import { RbdHandovers } from './rbd-handovers.js';
@@ -11,7 +11,7 @@ const DISK = { id: 'id-disk', snapshots: ['snapshot_a', 'snapshot_b'] };
 
 /** The target of a move, after it has mapped both images of a VM and got its row. */
 async function target() {
-  const [mapped, turns] = [new Set<string>(), new KeyedTurns()];
+  const [mapped, turns] = [new Set<string>(), new Locks()];
   let owner = 'other';
   const held = {
     map: (image: string) => mapped.add(image),

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { makePlace } from '../block/mounted-places.js';
 import type { FormerHolder, PoolSpec, VolumeRef } from '../contract/specs.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
@@ -31,7 +31,7 @@ export type KnownSnapshots = ReadonlyMap<string, readonly string[]>;
 export class RbdVolumes {
   /** Paths of volumes whose directories are complete. */
   private readonly here = new Set<string>();
-  private readonly turns = new KeyedTurns();
+  private readonly turns = new Locks();
 
   constructor(
     private readonly pool: PoolSpec,

@@ -26,7 +26,6 @@ export class HostPreparation {
 
   /** @returns The spec that the driver starts. */
   async prepare(instance: InstanceRecord, leaseEpoch: string): Promise<InstanceSpec> {
-    await this.volumes.settleDependents(instance.id);
     await this.volumes.reach(this.specs.volumeOf(instance));
     await this.sizes.reconcileRoot(instance.id, { overrides: false });
     // The volume decides whether it is an application container: a copy or a backup may lack the key.

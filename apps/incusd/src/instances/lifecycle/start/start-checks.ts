@@ -1,22 +1,23 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { replicasOf } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { LocalStoreOf, StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { checkDevicesAtStart } from '../../devices/device-rules.js';
 import { requireDescribable } from '../../listing/backup-description.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { PowerMachine } from '../power-machine.js';
+import { Journal } from '../../../changes/journal.js';
+import { moveSubject } from '../../../changes/records.js';
 
 /** Decides whether an instance may start now. */
 @Injectable()
 export class StartChecks {
   constructor(
     @StoreOf private readonly store: Store,
-    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(Journal) private readonly journal: Journal,
     @Inject(PowerMachine) private readonly machine: PowerMachine,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
@@ -29,7 +30,9 @@ export class StartChecks {
   async untilOwned(instance: InstanceRecord, signal: AbortSignal): Promise<string> {
     await this.machine.untilCleanedUp(instance.id);
     if (this.specs.isLeased(instance)) await this.runtime.leaseRenewed(signal);
-    if (this.local.hasVolumeIntent(instance, 'departure')) throw new Fault('unavailable', 'The instance is being moved');
+    const departures = this.journal.list('instance-move').filter(({ end }) => end === 'departure');
+    if (departures.some(({ volume }) => moveSubject(volume) === moveSubject(instance)))
+      throw new Fault('unavailable', 'The instance is being moved');
     return this.runtime.leaseEpoch;
   }
 

@@ -123,7 +123,7 @@ test('a copy that fails halfway leaves nothing behind', async () => {
       existsSync(join(slice.dir, path)),
     ),
   ).toEqual([false, false, false]);
-  expect(slice.local.volumeIntents()).toEqual([]);
+  expect(slice.local.journal.list()).toEqual([]);
   await done(copy('broken', {}));
 });
 

@@ -12,7 +12,7 @@ import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/insta
 import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../../store.port.js';
 import { agreeOn, type Offer } from './move-protocol.js';
-import { MoveSettlement } from '../../intents/move-settlement.js';
+import { MoveEnds } from '../ends/move-ends.js';
 import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 
@@ -29,7 +29,7 @@ export class IncomingVolumes {
     @StoreOf private readonly store: Store,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(IdMaps) private readonly idMaps: IdMaps,
-    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @Inject(MoveEnds) private readonly ends: MoveEnds,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
@@ -46,8 +46,8 @@ export class IncomingVolumes {
     const from = this.specs.volumeOf(instance);
     const config = this.store.readNow((view) => findStorageVolume(view, from))?.config;
     const volume = { ...from, config, pool, project, name, key: instanceKey(project, name) };
-    await this.settlement.settleEarlier(volume);
-    // Settling removes a noted volume, so an existing one must be refused first.
+    await this.ends.recoverEarlier(volume);
+    // The recovery of an arrival removes its volume, so an existing one must be refused first.
     if (offer.live !== 'shared' && (await this.transfers.exists(volume)))
       throw conflict(`Volume "${volume.key}" already exists in the target pool`);
     return { instance, volume, type };

@@ -23,7 +23,7 @@ type MoveThroughCopy = (caller: Caller | undefined, id: number, target: NodeReco
  * Moves instances to another member, pool or project. Called on the member that has the instance.
  *
  * At any time an instance is complete on exactly one member, which its row names. The volume is copied, one transaction changes the
- * row, and then the old volume is removed. Both ends note their intent. After a failure or a crash, the row decides (`MoveSettlement`).
+ * row, and then the old volume is removed. Both ends note their intent. After a failure or a crash, the row decides (`MoveEnds`).
  */
 @Injectable()
 export class InstanceMoves implements InstanceMover {
@@ -67,7 +67,7 @@ export class InstanceMoves implements InstanceMover {
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
       if (wasRunning) await this.restarts.stop(instance);
       try {
-        await this.runtime.requireOwnFiles(instance.id);
+        await this.runtime.recover(instance.id);
         await this.relocator.relocate(caller, instance, target, options, signal);
       } catch (error) {
         throw wasRunning ? await afterRestart(error, this.restarts.startHere(caller, given.id, signal)) : error;

@@ -41,7 +41,7 @@ describe('a move', () => {
     expect(existsSync(join(slice.dir, 'backups/instances/c1/b0'))).toBe(true);
     const snapshot: { devices: Record<string, Record<string, string>> } = await slice.ok('GET', '/1.0/instances/c1/snapshots/s0');
     expect(snapshot.devices['root']).toMatchObject({ pool: 'two' });
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
     // The instance still works.
     await done(slice.ask('PUT', '/1.0/instances/c1', { restore: 's0' }));
     await done(slice.ask('DELETE', '/1.0/instances/c1'));
@@ -71,7 +71,7 @@ describe('a move', () => {
     await done(slice.ask('PUT', '/1.0/instances/c1/state', { action: 'start' }));
     expect((await move({ pool: 'two' })).error).toContain('Instance must be stopped');
     expect(volumes()).toEqual(['c1', 'c2']);
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
   });
 
   test('that fails leaves the instance unchanged', async () => {
@@ -80,7 +80,7 @@ describe('a move', () => {
     expect(volumes()).toEqual(['c1']);
     expect(readlinkSync(join(slice.dir, 'containers/c1'))).toBe(path('one', 'c1'));
     expect((await show('c1')).devices).toEqual({});
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
     await done(move({ pool: 'two' }));
   });
 });
@@ -101,5 +101,5 @@ test('a rebuild replaces the files of an instance, and changes nothing if it fai
   expect(after.config['volatile.uuid.generation']).not.toBe(before.config['volatile.uuid.generation']);
   expect(volumes()).toEqual(['c1']);
   expect(readdirSync(join(slice.dir, 'containers'))).toEqual(['c1']);
-  expect(slice.local.volumeIntents()).toEqual([]);
+  expect(slice.local.journal.list()).toEqual([]);
 });

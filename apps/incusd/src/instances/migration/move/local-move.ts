@@ -5,7 +5,7 @@ import type { Caller } from '../../../access/caller.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
 import { instancePlace } from '../../../storage/core/export-place.js';
 import { ExportFiles } from '../../../storage/exports/export-files.js';
-import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
+import { type MoveEnd, MoveEnds, moveEnd } from '../ends/move-ends.js';
 import { VolumeCopier } from '../copy/volume-copier.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import type { PlannedMove } from './move-planner.js';
@@ -16,7 +16,7 @@ import { MoveRecords } from './move-records.js';
 export class LocalMove {
   constructor(
     @Inject(MoveRecords) private readonly records: MoveRecords,
-    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @Inject(MoveEnds) private readonly ends: MoveEnds,
     @Inject(VolumeCopier) private readonly copier: VolumeCopier,
     @Inject(LiveMoves) private readonly live: LiveMoves,
     @Inject(ExportFiles) private readonly backups: ExportFiles,
@@ -29,13 +29,10 @@ export class LocalMove {
     let running: InstanceSpec | undefined;
     const { from, to } = plan;
     if (from.pool === to.pool && from.key === to.key) throw conflict(`Instance "${to.name}" already exists`);
-    await this.settlement.settleEarlier(to);
+    await this.ends.recoverEarlier(to);
     if (await this.transfers.exists(to)) throw conflict(`Volume "${to.key}" already exists in the target pool`);
-    const ends: readonly [MoveEnd, MoveEnd] = [
-      { volume: from, kind: 'departure', token: move.token },
-      { volume: to, kind: 'arrival', token: move.token },
-    ];
-    for (const end of ends) this.settlement.note(end);
+    const ends: readonly [MoveEnd, MoveEnd] = [moveEnd('departure', from, move.token), moveEnd('arrival', to, move.token)];
+    await this.ends.begin(...ends);
     let failure: Error = new Fault('internal', 'The instance did not move');
     let belongsThere = false;
     try {
@@ -54,8 +51,8 @@ export class LocalMove {
       failure = error as Error;
     } finally {
       // The departure goes first, because it resumes a paused VM. If one end fails, the other is still settled.
-      const departure = this.settlement.settle(ends[0]);
-      const arrival = departure.catch(() => undefined).then(() => this.settlement.settle(ends[1]));
+      const departure = this.ends.conclude(ends[0]);
+      const arrival = departure.catch(() => undefined).then(() => this.ends.conclude(ends[1]));
       const [stayed, moved] = await Promise.all([departure, arrival]);
       belongsThere = moved;
       if (stayed) await this.backups.follow(instancePlace(to.key), instancePlace(from.key));

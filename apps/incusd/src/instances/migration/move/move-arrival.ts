@@ -7,7 +7,7 @@ import type { LiveConnections } from '../live/live-connections.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import { Log } from '../../../log.js';
 import type { Offer } from './move-protocol.js';
-import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
+import { MoveEnds, moveEnd } from '../ends/move-ends.js';
 import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import { type ArrivalPlan, IncomingVolumes } from './incoming-volumes.js';
 
@@ -29,15 +29,15 @@ export class MoveArrival {
     @Inject(IncomingVolumes) private readonly volumes: IncomingVolumes,
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @Inject(LiveMoves) private readonly live: LiveMoves,
-    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @Inject(MoveEnds) private readonly ends: MoveEnds,
     @Log private readonly log: Log,
   ) {}
 
   async receive(offer: Offer, plan: ArrivalPlan, { channel, signal, live, release }: SourceLink): Promise<void> {
     const { instance, volume, type } = plan;
-    const end: MoveEnd = { volume, kind: 'arrival', token: offer.token };
+    const end = moveEnd('arrival', volume, offer.token);
     const undo = new Undo();
-    this.settlement.note(end);
+    await this.ends.begin(end);
     let belongsHere = false;
     try {
       await sendDocument(channel, { type, live: live !== undefined });
@@ -57,7 +57,7 @@ export class MoveArrival {
       if (isCommitted) await arrival?.begin();
     } finally {
       release();
-      belongsHere = await this.settlement.settle(end);
+      belongsHere = await this.ends.conclude(end);
       if (belongsHere) this.runtime.arrive(instance.id);
       else for (const failure of await undo.rollback()) this.log.warn({ failure }, 'could not clean up after a cancelled move');
     }

@@ -9,7 +9,7 @@ import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/insta
 import { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import { attachedVolumes } from '../../devices/disk/disk-selectors.js';
-import { type MoveEnd, MoveSettlement } from '../../intents/move-settlement.js';
+import { MoveEnds, moveEnd } from '../ends/move-ends.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import type { PlannedMove } from './move-planner.js';
 import { lastRefusal, type Offer, receiveAcceptance, receiveArrival, refusalAfterFailure } from './move-protocol.js';
@@ -21,7 +21,7 @@ import { watchPeer } from './peer-watch.js';
 export class MoveDeparture {
   constructor(
     @Inject(MoveRecords) private readonly records: MoveRecords,
-    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @Inject(MoveEnds) private readonly ends: MoveEnds,
     @Inject(LiveMoves) private readonly live: LiveMoves,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
@@ -35,7 +35,7 @@ export class MoveDeparture {
    */
   async run(caller: Caller | undefined, planned: PlannedMove, signal: AbortSignal): Promise<Fault | undefined> {
     const { instance, plan, move, target } = planned;
-    const end: MoveEnd = { volume: plan.from, kind: 'departure', token: move.token };
+    const end = moveEnd('departure', plan.from, move.token);
     // The caller's rights are checked here; the socket is for members only.
     const socket = await this.peers.webSocket(target, 'moves');
     const lost = new AbortController();
@@ -44,7 +44,11 @@ export class MoveDeparture {
     const stopWatching = watchPeer(this.peers, target, channel);
     const abort = (): void => channel.abort(new Fault('internal', 'Cancelled'));
     signal.addEventListener('abort', abort, { once: true });
-    this.settlement.note(end);
+    await this.ends.begin(end).catch((error: unknown) => {
+      stopWatching();
+      channel.close();
+      throw error;
+    });
     let failure: Error = new Fault('internal', 'The instance did not move');
     let belongsHere = true;
     let isCommitted = false;
@@ -63,7 +67,7 @@ export class MoveDeparture {
       signal.removeEventListener('abort', abort);
       try {
         // The rows decide the outcome: a commit that reported an error may still have been applied.
-        belongsHere = await this.settlement.settle(end);
+        belongsHere = await this.ends.conclude(end);
         // The target resumes the VM only when it has the locks, which this member has just released.
         if (isCommitted && planned.isLive && planned.isShared) refusal = await lastRefusal(channel);
       } finally {

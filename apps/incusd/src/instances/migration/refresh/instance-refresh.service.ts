@@ -1,8 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
-import { Undo } from '@incus/base/undo.js';
-import type { LocalStore } from '@incus/db/local/local-store.js';
 import {
   findInstanceSnapshot,
   insertInstanceSnapshot,
@@ -17,17 +15,15 @@ import {
 } from '@incus/db/repositories/instances/instances.repository.js';
 import { insertVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import { InstanceVolumeSnapshots } from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { LocalStoreOf, StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { adoptedConfig } from '../../core/own-identity.js';
-import { SnapshotRecovery } from '../../intents/snapshot-recovery.js';
 import { snapshotEvent } from '../../listing/snapshot-render.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
-import { isUnsettled } from '../../../storage/core/intent-log.js';
 import type { DescribedVolume } from '../../../storage/migration/migration-index.js';
 import { compareSnapshots } from '../../../storage/snapshots/compare-snapshots.js';
 import { Snapshots } from '../../../storage/snapshots/snapshots.js';
@@ -35,6 +31,8 @@ import { InstanceSnapshotKind } from '../../snapshots/instance-snapshot-kind.js'
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { DiskSizes } from '../../guest/disk-sizes.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
+import { ChangeRunner } from '../../../changes/change-runner.js';
+import type { JournalRecord } from '../../../changes/records.js';
 
 /** A snapshot that a refreshed instance gets. */
 export interface ArrivingSnapshot {
@@ -50,14 +48,13 @@ export interface ArrivingSnapshot {
 export class InstanceRefresh {
   constructor(
     @StoreOf private readonly store: Store,
-    @LocalStoreOf private readonly local: LocalStore,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(Snapshots) private readonly shared: Snapshots,
     @Inject(InstanceSnapshotKind) private readonly kind: InstanceSnapshotKind,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
     @Inject(DiskSizes) private readonly sizes: DiskSizes,
-    @Inject(SnapshotRecovery) private readonly interrupted: SnapshotRecovery,
   ) {}
 
   /** Reads the instance again. @throws Fault `invalid` if it runs */
@@ -76,7 +73,6 @@ export class InstanceRefresh {
     source: readonly Pick<NewInstanceSnapshot, 'name' | 'createdAt'>[],
     excludeOlder: boolean,
   ): Promise<readonly string[]> {
-    await this.interrupted.settleEarlier(instance);
     const own = this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
     // The migration protocol has the times of instance snapshots in seconds.
     const { missing, extra } = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
@@ -94,39 +90,24 @@ export class InstanceRefresh {
   ): Promise<void> {
     const volume = this.specs.volumeOf(instance);
     const generation = randomUUID();
-    const note = { kind: 'restore', value: generation } as const;
-    const names = arriving.map(({ row }) => row.name);
-    const forget = (): void => {
-      this.local.clearVolumeIntent(volume, note);
-      for (const snapshot of names) this.local.clearVolumeIntent(volume, { snapshot });
+    const records: JournalRecord[] = [
+      { kind: 'instance-restore', volume, generation },
+      ...arriving.map(({ row }) => ({ kind: 'instance-snapshot', volume, snapshot: row.name }) as const),
+    ];
+    const rows = async (tx: Tx): Promise<void> => {
+      patchInstanceConfig(tx, instance.id, { 'volatile.uuid.generation': generation });
+      // The saved state belongs to the replaced disk.
+      await setInstanceStateful(tx, instance.id, false);
+      const { id: volumeId } = getStorageVolume(tx, volume);
+      for (const { row, volume: described } of arriving) {
+        if (findInstanceSnapshot(tx, instance.id, row.name) !== undefined) continue;
+        await insertInstanceSnapshot(tx, { ...row, instanceId: instance.id, config: adoptedConfig(row.config, instance.config) });
+        await insertVolumeSnapshot(tx, { volumeId, name: row.name, ...described, createdAt: row.createdAt, expiresAt: undefined });
+        tx.emit(snapshotEvent(caller, 'instance-snapshot-created', instance, row.name));
+      }
+      tx.emit(eventOf(caller, 'instance-updated', instance));
     };
-    await this.interrupted.settleEarlier(instance);
-    await Undo.run(async (undo) => {
-      this.local.noteVolumeIntent(volume, note);
-      for (const snapshot of names) this.local.noteVolumeIntent(volume, { snapshot });
-      await receive();
-      undo.add('restore the previous content', () => this.snapshots.undoRestore(volume));
-      for (const name of names) undo.add('remove a snapshot', () => this.snapshots.remove(volume, name));
-      await this.snapshots.requireCountedSize(volume);
-      await this.store.transaction(async (tx) => {
-        patchInstanceConfig(tx, instance.id, { 'volatile.uuid.generation': generation });
-        // The saved state belongs to the replaced disk.
-        await setInstanceStateful(tx, instance.id, false);
-        const { id: volumeId } = getStorageVolume(tx, volume);
-        for (const { row, volume: described } of arriving) {
-          if (findInstanceSnapshot(tx, instance.id, row.name) !== undefined) continue;
-          await insertInstanceSnapshot(tx, { ...row, instanceId: instance.id, config: adoptedConfig(row.config, instance.config) });
-          await insertVolumeSnapshot(tx, { volumeId, name: row.name, ...described, createdAt: row.createdAt, expiresAt: undefined });
-          tx.emit(snapshotEvent(caller, 'instance-snapshot-created', instance, row.name));
-        }
-        tx.emit(eventOf(caller, 'instance-updated', instance));
-      });
-    }).catch((error: unknown) => {
-      if (!isUnsettled(error)) forget();
-      throw error;
-    });
-    await this.snapshots.finishRestore(volume);
-    forget();
+    await this.changes.run([{ records, apply: receive, rows }, { apply: () => this.snapshots.requireCountedSize(volume) }]);
     await this.sizes.reconcileRoot(instance.id, { overrides: true });
   }
 }

@@ -75,7 +75,7 @@ const snapshot = (name: string, more: Partial<MigratedSnapshot> = {}): MigratedS
 const residue = (): string[] => [
   ...readdirSync(join(slice.dir, 'containers')),
   ...['containers', 'containers-snapshots'].flatMap((folder) => readdirSync(join(slice.dir, 'storage-pools/pool', folder))),
-  ...slice.local.volumeIntents().map((noted) => noted.name),
+  ...slice.local.journal.list().map((noted) => noted.name),
 ];
 
 describe('an invalid migration', () => {
@@ -139,7 +139,7 @@ describe('an invalid migration', () => {
     expect(await outcome(begun.id)).toContain('Failed migration on target');
     expect(readdirSync(join(slice.dir, 'storage-pools/pool/containers'))).toEqual(['c1']);
     expect(readdirSync(join(slice.dir, 'storage-pools/pool/containers/c1'))).toContain('rootfs');
-    expect(slice.local.volumeIntents()).toEqual([]);
+    expect(slice.local.journal.list()).toEqual([]);
     await slice.ok('DELETE', '/1.0/instances/c1');
   });
 });

@@ -15,18 +15,18 @@ import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import { MEMORY } from '@incus/drivers/instance/qemu/migration/live-transfer.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Caller } from '../../../access/caller.js';
-import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../../store.port.js';
 import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import { EphemeralRemover } from '../../core/ephemeral-remover.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import type { NewInstancePlan } from '../../create/new-instance-planner.js';
-import { type MoveEnd, MoveSettlement, NOT_OURS } from '../../intents/move-settlement.js';
+import { type MoveEnd, MoveEnds, NOT_OURS, moveEnd } from '../ends/move-ends.js';
 import { InstanceStartService } from '../../lifecycle/instance-start.service.js';
 import { StopRecords } from '../../lifecycle/stop-records.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { liveStream } from '../live/live-connections.js';
 import { LiveMoves } from '../live/live-moves.service.js';
+import type { RootVolume } from '../../../changes/records.js';
 
 /**
  * Both ends of the live migration of a VM between servers that share no database. On the control connection:
@@ -46,10 +46,10 @@ export class ServerHandover {
     @Inject(StopRecords) private readonly stopRecords: StopRecords,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(LiveMoves) private readonly live: LiveMoves,
-    @Inject(MoveSettlement) private readonly settlement: MoveSettlement,
+    @Inject(MoveEnds) private readonly ends: MoveEnds,
     @EphemeralRemover private readonly remover: EphemeralRemover,
   ) {
-    settlement.giveUp = (end) => this.giveUp(end);
+    ends.giveUp = (end) => this.giveUp(end);
   }
 
   /**
@@ -62,23 +62,23 @@ export class ServerHandover {
     arrived: Promise<void>,
     { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void },
   ): Promise<void> {
-    const own: MoveEnd = { volume: this.specs.volumeOf(instance), kind: 'departure', token: randomUUID() };
+    const own = moveEnd('departure', this.specs.volumeOf(instance), randomUUID());
     let end = own;
-    this.settlement.note(end);
+    await this.ends.begin(end);
     try {
       await this.live.sendOver(instance, connectionsOf(peer), { isShared: false, signal: untilFailure(arrived, signal), onProgress });
       await arrived;
       peer.requireOpen();
-      end = this.settlement.replace(end, notOurs(instance));
+      end = await this.ends.replace(end, notOurs(instance));
       peer.sendOutcome(undefined);
       const { success, message } = await peer.report().catch((cause: unknown) => {
         throw unconfirmed(instance, cause);
       });
       if (success) return;
-      end = this.settlement.replace(end, own.token);
+      end = await this.ends.replace(end, own.token);
       throw new Fault('unavailable', message);
     } finally {
-      await this.settlement.settle(end);
+      await this.ends.conclude(end);
     }
   }
 
@@ -94,11 +94,10 @@ export class ServerHandover {
     cancelled: AbortSignal,
   ): Promise<void> {
     this.live.requireServerMigration();
-    await this.settlement.settleEarlier(volume);
-    let end: MoveEnd = { volume, kind: 'arrival', token: notOurs(instance) };
-    this.settlement.note(end);
+    let end = moveEnd('arrival', volume, notOurs(instance));
+    await this.ends.begin(end);
     const { released } = await create().catch(async (error: unknown) => {
-      await this.settlement.settle(end);
+      await this.ends.conclude(end);
       throw error;
     });
     const record = this.store.readNow((view) => getInstance(view, volume.project, volume.name));
@@ -107,18 +106,18 @@ export class ServerHandover {
       const resume = await this.live.load(record, spec, connectionsOf(peer), signal);
       peer.sendOutcome(undefined);
       await released;
-      end = this.settlement.replace(end, randomUUID());
+      end = await this.ends.replace(end, randomUUID());
       return resume();
     };
     await this.runtime.exclusive(record.id, 'start', async () => {
       try {
-        await this.starts.start(caller, record, signal, { arrive }).catch((error: unknown) => {
+        await this.starts.start(caller, record, signal, { arrive }).catch(async (error: unknown) => {
           if (this.runtime.isRunning(record.id)) peer.hangUp(new Fault('internal', 'The VM runs, but its start was not recorded'));
-          else end = this.settlement.replace(end, notOurs(instance));
+          else end = await this.ends.replace(end, notOurs(instance));
           throw signal.reason instanceof Fault ? signal.reason : error;
         });
       } finally {
-        await this.settlement.settle(end).catch((error: unknown) => {
+        await this.ends.conclude(end).catch((error: unknown) => {
           // The report of a failure would let the source resume a VM that may run here.
           peer.hangUp(new Fault('internal', 'The target could not finish the migration'));
           throw error;
@@ -128,18 +127,18 @@ export class ServerHandover {
   }
 
   /** The VM belongs to the other server: the source keeps it stopped, the target deletes it. Safe to repeat, also after a crash. */
-  private async giveUp({ volume, kind, token }: MoveEnd): Promise<void> {
+  private async giveUp({ volume, end, token }: MoveEnd): Promise<void> {
     const instance = this.instanceAt(volume);
     if (instance === undefined || notOurs(instance) !== token) return;
     await this.live.end(instance);
-    if (kind === 'arrival') return this.remover.removeAfterStop(undefined, instance);
+    if (end === 'arrival') return this.remover.removeAfterStop(undefined, instance);
     // The client deletes the source of a move, and keeps that of a copy. That one must not boot beside the VM that has left.
     if (isTrue(instance.expandedConfig['boot.autostart']))
       await this.store.transaction(async (tx) => patchInstanceConfig(tx, instance.id, { 'boot.autostart': 'false' }));
     await this.stopRecords.record(instance, { caller: undefined, event: 'instance-stopped', keepsEphemeral: true });
   }
 
-  private instanceAt({ project, name }: InstanceVolume): InstanceRecord | undefined {
+  private instanceAt({ project, name }: RootVolume): InstanceRecord | undefined {
     return this.store.readNow((view) => findInstance(view, project, name));
   }
 }

@@ -1,5 +1,4 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { NotedIntent } from '@incus/db/local/local-store.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
@@ -9,11 +8,14 @@ import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
 import { GuestDiscovery } from './guest-discovery.js';
 import { wantsAutostart } from './instance-autostart.js';
+import type { JournalRecord } from '../../changes/records.js';
 
 /** Brings back the old version of instances whose update a crash interrupted. */
 @Injectable()
-export class InterruptedTrials {
+export class InterruptedUpdates {
   private readonly ended: InstanceRecord[] = [];
+  /** The generation IDs of the updates that the previous daemon was running. */
+  private interrupted = new Set<string>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -24,13 +26,19 @@ export class InterruptedTrials {
     @Log private readonly log: Log,
   ) {}
 
-  /** Kills the new version unless it was committed. Its files may be replaced afterwards. */
-  async end(noted: NotedIntent): Promise<void> {
-    const instance = this.store.readNow((view) => findInstance(view, noted.project, noted.name));
-    if (instance === undefined || instance.config['volatile.uuid.generation'] === noted.value) return;
+  /** Call before the first recovery. */
+  expect(records: readonly JournalRecord<'instance-update'>[]): void {
+    this.interrupted = new Set(records.map(({ generation }) => generation));
+  }
+
+  /** Kills the new version of an interrupted update that was not committed. Its files may be replaced afterwards. */
+  async end({ volume, generation }: JournalRecord<'instance-update'>): Promise<void> {
+    const instance = this.store.readNow((view) => findInstance(view, volume.project, volume.name));
+    if (instance === undefined || !this.interrupted.has(generation)) return;
     this.log.warn({ instance: instance.name, project: instance.project }, 'an update was interrupted; restoring the previous version');
     await this.guests.findAgain(instance);
     if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL);
+    this.interrupted.delete(generation);
     this.ended.push(instance);
   }
 

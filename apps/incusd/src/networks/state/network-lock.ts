@@ -1,16 +1,15 @@
 import { Injectable } from '@nestjs/common';
+import { Locks } from '@incus/base/locks.js';
 
 /**
  * Serializes changes of networks on this member: two creations must not pick the same subnet, and a network must not be changed while it is
  * started, renamed or removed. Reads never wait.
  */
 @Injectable()
-export class NetworkTurns {
-  private tail: Promise<unknown> = Promise.resolve();
+export class NetworkLock {
+  private readonly locks = new Locks();
 
   take<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.tail.then(work, work);
-    this.tail = turn.catch(() => undefined);
-    return turn;
+    return this.locks.run('networks', work);
   }
 }

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { KeyedTurns } from '@incus/base/keyed-turns.js';
+import { Locks } from '@incus/base/locks.js';
 import { callOffCommits, findReplicaById, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -11,8 +11,8 @@ import { StoreOf } from '../../store.port.js';
  * under way, after an error or a crash, is called off first. Otherwise a tree could be removed and then become the copy.
  */
 @Injectable()
-export class ReplicaTurns {
-  private readonly turns = new KeyedTurns();
+export class ReplicaLocks {
+  private readonly turns = new Locks();
   private readonly transfers = new Map<number, AbortController>();
   private readonly unsure = new Set<number>();
   private settledAtStart: Promise<void> | undefined;

@@ -2,12 +2,14 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
+import { until } from '../../../../../test/fixtures/until.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { LatePools } from '../../healing/late-pools.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { IntentLog } from '../../storage/core/intent-log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { InterruptedChanges } from '../startup/interrupted-changes.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import { Journal } from '../../changes/journal.js';
+import { Recovery } from '../../changes/recovery.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -25,7 +27,7 @@ afterAll(() => slice.dispose());
 
 const outcome = async (method: 'POST' | 'PUT', path: string, body: object): Promise<string> =>
   slice.outcome(await slice.ask(method, `/1.0/instances${path}`, body));
-const notes = (): string[] => slice.local.volumeIntents().map(({ kind }) => kind);
+const records = (): string[] => slice.local.journal.list().map(({ kind }) => kind);
 
 /** @returns How to mend the pool. */
 async function restoreWithoutEnd(name: string): Promise<() => void> {
@@ -35,7 +37,7 @@ async function restoreWithoutEnd(name: string): Promise<() => void> {
   ]).toEqual(['', '']);
   const finish = jest.spyOn(slice.pools.volumes, 'finishRestore').mockRejectedValue(new Fault('internal', 'No space'));
   await outcome('PUT', `/${name}`, { restore: 's' });
-  expect(notes()).toEqual(['restore']);
+  expect(records()).toEqual(['restore']);
   return () => finish.mockRestore();
 }
 
@@ -43,23 +45,23 @@ test('an instance on a shared pool does not start while a different member would
   const mend = await restoreWithoutEnd('c1');
   expect(await outcome('PUT', '/c1/state', { action: 'start' })).toContain('No space');
   mend();
-  expect([await outcome('PUT', '/c1/state', { action: 'start' }), notes()]).toEqual(['', []]);
+  expect([await outcome('PUT', '/c1/state', { action: 'start' }), records()]).toEqual(['', []]);
   expect(await outcome('PUT', '/c1/state', { action: 'stop', force: true })).toBe('');
 });
 
-test('a recovery that failed at the start is repeated when its pool is mounted, in the turn of its instance', async () => {
+test('a recovery that failed at the start is repeated when its pool is mounted, under the lock of its instance', async () => {
   const mend = await restoreWithoutEnd('c2');
-  await slice.get(InterruptedChanges).settleVolumes();
+  await slice.get(Recovery).ofKinds('instance-restore');
   mend();
   const { signal } = new AbortController();
   await slice.get(LatePools).catchUp('other', signal);
-  expect(notes()).toEqual(['restore']);
-  const refused = jest.spyOn(slice.get(InstanceRuntime), 'exclusive').mockRejectedValue(new Fault('conflict', 'No turn'));
+  expect(records()).toEqual(['restore']);
+  const refused = jest.spyOn(slice.get(InstanceRuntime), 'forRecovery').mockRejectedValue(new Fault('conflict', 'Busy'));
   await slice.get(LatePools).catchUp('shared', signal);
   refused.mockRestore();
-  expect(notes()).toEqual(['restore']);
+  expect(records()).toEqual(['restore']);
   await slice.get(LatePools).catchUp('shared', signal);
-  expect(notes()).toEqual([]);
+  expect(records()).toEqual([]);
 });
 
 /** @returns How to mend the pool. */
@@ -69,7 +71,7 @@ async function restoreWithoutWayBack(name: string): Promise<() => void> {
   const snapshots = slice.get<InstanceVolumeSnapshots>(InstanceVolumeSnapshots.token as never);
   const commit = jest.spyOn(snapshots, 'restoreRow').mockRejectedValue(new Fault('internal', 'No row'));
   const undo = jest.spyOn(slice.pools.volumes, 'undoRestore').mockRejectedValue(new Fault('internal', 'No space'));
-  expect([await outcome('PUT', `/${name}`, { restore: 's' }), notes()]).toEqual([expect.stringContaining('No row'), ['restore']]);
+  expect([await outcome('PUT', `/${name}`, { restore: 's' }), records()]).toEqual([expect.stringContaining('No row'), ['restore']]);
   commit.mockRestore();
   return () => undo.mockRestore();
 }
@@ -90,19 +92,24 @@ test.each([
   const mend = await restoreWithoutWayBack(name);
   const refusal = await use().finally(mend);
   await use();
-  expect([refusal, notes()]).toEqual([expect.stringContaining('No space'), []]);
+  expect([refusal, records()]).toEqual([expect.stringContaining('No space'), []]);
 });
 
-test.each([
-  ['restore', 'An earlier restore'],
-  ['rename', 'Refused'],
-] as const)('a %s that fails keeps the note of an earlier one', async (kind, message) => {
-  const earlier = { pool: 'shared', project: 'default', type: 'custom', name: 'v', kind, snapshot: '', value: 'first' } as const;
-  slice.local.noteVolumeIntent(earlier, earlier);
-  const attempt = slice.get(IntentLog).run(earlier, { kind, value: 'second' }, () => Promise.reject(new Error('Refused')));
-  await expect(attempt).rejects.toThrow(message);
-  expect(slice.local.volumeIntents()).toEqual([earlier]);
-  slice.local.clearVolumeIntent(earlier, earlier);
+test('a change is refused while an earlier one of its volume cannot be recovered, and keeps that record', async () => {
+  const volume = { pool: 'shared', project: 'default', name: 'v', contentType: 'filesystem' } as const;
+  const decidedBy = { instanceId: 999, generation: 'first' };
+  await slice.get(Journal).write({ kind: 'volume-restore', volume, decidedBy });
+  const undo = jest.spyOn(slice.pools.volumes, 'undoRestore').mockRejectedValue(new Fault('internal', 'No space'));
+  for (const record of [
+    { kind: 'volume-restore', volume },
+    { kind: 'volume-rename', volume, to: { ...volume, name: 'w' } },
+  ] as const) {
+    const attempt = slice.get(ChangeRunner).run([{ records: [record], apply: () => Promise.reject(new Error('Applied')) }]);
+    await expect(attempt).rejects.toThrow('An earlier restore of "v" could not be completed: No space');
+  }
+  expect(slice.get(Journal).list()).toEqual([{ kind: 'volume-restore', volume, decidedBy }]);
+  undo.mockRestore();
+  await until(() => records().length === 0, 20_000, 'the retry');
 });
 
 test('an instance whose restore cannot be undone can still be configured', async () => {

@@ -11,7 +11,7 @@ import { PowerMachine, type WaitingRequest } from './power-machine.js';
 import type { RequestEvent } from './power-state.js';
 import type { StopRecord } from './stop-records.js';
 
-export interface TurnOptions {
+export interface QueueOptions {
   readonly activity: Activity;
   /** How long the request waits behind a clean shutdown or a hung guest before it kills the guest. Undefined: it never kills. */
   readonly graceMs: number | undefined;
@@ -20,7 +20,7 @@ export interface TurnOptions {
 
 /** Queues power requests for an instance's turn, and kills the guest for those that are overdue. */
 @Injectable()
-export class PowerTurns {
+export class PowerQueue {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PowerMachine) private readonly machine: PowerMachine,
@@ -33,7 +33,7 @@ export class PowerTurns {
   /** @param work Runs inside the instance's turn. It gets the activity that this request cut short, if any. */
   async run(
     instance: InstanceRecord,
-    { activity, graceMs, record }: TurnOptions,
+    { activity, graceMs, record }: QueueOptions,
     work: (interrupted: Activity | undefined) => Promise<void>,
   ): Promise<void> {
     const { id } = instance;

@@ -5,9 +5,7 @@ import { type Dependent, dependentsOf } from '@incus/db/repositories/storage/dep
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
-import { type ReaderPolicy, VolumeTurns } from '../custom-volumes/volume-turns.js';
-
-const BRIEF_WAIT_MS = 5_000;
+import { VolumeLocks, type VolumeLockOptions } from '../custom-volumes/volume-locks.js';
 
 export type Owner = Pick<InstanceRecord, 'id' | 'devices'>;
 
@@ -19,47 +17,29 @@ export function currentDependents(view: View, { id, devices }: Owner): Dependent
 
 /** Keeps the dependent volumes of an instance from changing. The instance's turn always comes before theirs. */
 @Injectable()
-export class DependentTurns {
+export class DependentLocks {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(VolumeTurns) private readonly turns: VolumeTurns,
+    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
   ) {}
 
   of(owner: Owner): Dependent[] {
     return this.store.readNow((view) => currentDependents(view, owner));
   }
 
-  /** For work that holds the turn of a running instance: an export can keep the volumes for hours. @throws Fault `conflict` */
-  holdSoon(owner: Owner, policy: ReaderPolicy, work: (dependents: readonly Dependent[]) => Promise<void>): Promise<void> {
-    return new Promise((resolve, reject) => {
-      let isRefused = false;
-      const timer = setTimeout(() => {
-        isRefused = true;
-        reject(conflict('A dependent volume is busy, for example with an export. Retry when that has ended'));
-      }, BRIEF_WAIT_MS);
-      const unlessRefused = async (dependents: readonly Dependent[]): Promise<void> => {
-        clearTimeout(timer);
-        if (!isRefused) await work(dependents);
-      };
-      this.hold(owner, policy, unlessRefused)
-        .finally(() => clearTimeout(timer))
-        .then(resolve, reject);
-    });
-  }
-
-  hold<T>(owner: Owner, policy: ReaderPolicy, work: (dependents: readonly Dependent[]) => Promise<T>): Promise<T> {
+  hold<T>(owner: Owner, options: VolumeLockOptions, work: (dependents: readonly Dependent[]) => Promise<T>): Promise<T> {
     const before = this.of(owner);
     if (before.length === 0) return work([]);
     const namesOf = (all: readonly Dependent[]): string => all.map(({ volume }) => `${volume.pool}/${volume.name}`).join();
-    const inTurns = (): Promise<T> => {
+    const locked = (): Promise<T> => {
       const now = this.of(owner);
       if (namesOf(now) !== namesOf(before)) throw conflict('A dependent volume was renamed or moved during the request; try again');
       return work(now);
     };
     return this.turns.runAll(
       before.map(({ volume }) => volume),
-      inTurns,
-      policy,
+      locked,
+      options,
     );
   }
 }

@@ -1,0 +1,189 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, faultFrom } from '@incus/base/fault.js';
+import { Locks } from '@incus/base/locks.js';
+import { Undo } from '@incus/base/undo.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
+import { Log } from '../log.js';
+import { StoreOf } from '../store.port.js';
+import { Journal } from './journal.js';
+import { describe, type JournalRecord, moveSubject, type Subject, subjectsOf } from './records.js';
+import { blockingRename, type Failure, Recovery, unfinished } from './recovery.js';
+
+export type Rows = (tx: Tx) => Promise<unknown>;
+export type Commit = (rows: (tx: Tx) => Promise<void>) => Promise<void>;
+
+export interface Step {
+  /** Describe what `apply` does to the pools. Once it has succeeded, their handlers undo or finish it. */
+  readonly records?: readonly JournalRecord[];
+  /** The creations that are undone after the commit. That is how data is deleted. */
+  readonly removes?: readonly JournalRecord[];
+  /** @param undo Runs if this step fails. In a step without records, it also runs if a later step or the commit fails. */
+  readonly apply?: (undo: Undo) => Promise<unknown>;
+  /** Runs in the one transaction that commits the change. */
+  readonly rows?: Rows;
+}
+
+interface Progress {
+  readonly undo: Undo;
+  /** The records that this change has not deleted yet. */
+  readonly open: Set<JournalRecord>;
+  /** Those whose step has had no effect. They are deleted without their handler. */
+  readonly unused: Set<JournalRecord>;
+  readonly failures: Failure[];
+}
+
+export const isUnknownOutcome = (error: unknown): boolean => error instanceof Fault && error.kind === 'unknown-outcome';
+
+/** Whether a failed step may have left an effect. */
+export const leftEffects = (error: unknown): boolean =>
+  isUnknownOutcome(error) || (error instanceof Fault && error.detail['leftBehind'] !== undefined);
+
+/** No lock of an instance covers a name that is about to be taken or freed. */
+const namesOf = (record: JournalRecord): readonly Subject[] =>
+  record.kind === 'instance-creation' || record.kind === 'instance-rename' ? subjectsOf(record) : [];
+
+const nounOf = ({ kind }: JournalRecord): string => (kind.endsWith('snapshot') ? 'snapshot' : kind.replace('-creation', ''));
+
+/** Runs changes of pools and rows, whole or not at all. See "A change" in docs/architecture.md. */
+@Injectable()
+export class ChangeRunner {
+  private readonly names = new Locks<Subject>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(Journal) private readonly journal: Journal,
+    @Inject(Recovery) private readonly recovery: Recovery,
+    @Log private readonly log: Log,
+  ) {}
+
+  /**
+   * Call it while holding the locks of the objects that change.
+   * @param commit Replaces the transaction, and calls `rows` in its own.
+   */
+  async run(steps: readonly Step[], commit?: Commit): Promise<void> {
+    const [records, removed] = [steps.flatMap((step) => step.records ?? []), steps.flatMap((step) => step.removes ?? [])];
+    // A new volume must not be taken for the one that an earlier move left under its name.
+    await this.requireRecovered(records.flatMap((record) => (record.kind === 'instance-creation' ? [moveSubject(record.volume)] : [])));
+    await this.names.runAll([...records, ...removed].flatMap(namesOf), async () => {
+      // A deletion is the way out for an object whose recovery keeps failing.
+      const stuck = await this.recovery.ofSubjects(removed.flatMap(subjectsOf));
+      await this.requireRecovered(records.flatMap(subjectsOf));
+      await this.journal.open([...records, ...removed]);
+      // A record that may have replaced a pending one is left to recovery.
+      const unused = new Set([...records, ...(stuck.length === 0 ? removed : [])]);
+      const open = new Set([...records, ...removed]);
+      try {
+        await Undo.run((undo) => this.applyAndCommit(steps, commit, { undo, unused, open, failures: [] }));
+        await this.finish(records, removed, open);
+      } finally {
+        for (const record of open) if (!unused.has(record)) this.defer(record);
+        for (const record of open) if (unused.has(record)) this.journal.close(record);
+      }
+    });
+  }
+
+  /**
+   * For work that has no commit of its own: the record's handler undoes its effect afterwards.
+   * @param isDeferred After such an error that happens in the background.
+   */
+  async during(record: JournalRecord, work: () => Promise<void>, isDeferred: (error: unknown) => boolean = () => false): Promise<void> {
+    const undo = (): Promise<void> => this.end(record, () => this.recovery.conclude(record, false));
+    await this.begin(record);
+    await work().catch(async (error: unknown) => {
+      if (isDeferred(error)) this.defer(record);
+      else await Promise.allSettled([undo()]);
+      throw error;
+    });
+    await undo();
+  }
+
+  /** For a change that spans several calls, such as one end of a move. Call {@link end} for each record, whatever happens. */
+  async begin(...records: readonly JournalRecord[]): Promise<void> {
+    await this.requireRecovered(records.flatMap(subjectsOf));
+    await this.journal.open(records);
+  }
+
+  /** Deletes the record if `conclude` succeeds. Otherwise its handler is tried in the background. */
+  async end<T>(record: JournalRecord, conclude: () => Promise<T>): Promise<T> {
+    const result = await conclude().catch((error: unknown) => {
+      this.log.warn({ err: error }, `could not complete the ${describe(record)}; retrying`);
+      this.defer(record);
+      throw error;
+    });
+    this.journal.close(record);
+    return result;
+  }
+
+  /** @throws Fault if a record of these objects stays pending */
+  async requireRecovered(subjects: readonly Subject[]): Promise<void> {
+    const [failure] = await this.recovery.ofSubjects(subjects);
+    if (failure !== undefined) throw unfinished(failure);
+  }
+
+  private async applyAndCommit(steps: readonly Step[], commit: Commit | undefined, progress: Progress): Promise<void> {
+    for (const step of steps) await this.apply(step, progress);
+    const rows = async (tx: Tx): Promise<void> => {
+      for (const step of steps) await step.rows?.(tx);
+    };
+    try {
+      if (commit !== undefined) await commit(rows);
+      else if (steps.some((step) => step.rows !== undefined)) await this.store.transaction(rows);
+    } catch (error) {
+      if (!isUnknownOutcome(error)) throw error;
+      // Nothing is undone until the rows can decide.
+      progress.undo.commit();
+      progress.unused.clear();
+      throw error;
+    }
+    progress.unused.clear();
+  }
+
+  private async apply({ records = [], apply }: Step, { undo, unused, open, failures }: Progress): Promise<void> {
+    if (records.length === 0) return void (await apply?.(undo));
+    try {
+      if (apply !== undefined) await Undo.run(apply);
+    } catch (error) {
+      for (const record of leftEffects(error) ? records : []) {
+        unused.delete(record);
+        await this.recovery.storeOutcome(record, false);
+      }
+      throw error;
+    }
+    for (const record of records) {
+      unused.delete(record);
+      undo.add(`undo the ${describe(record)}`, () => this.conclude(record, false, open, failures));
+    }
+  }
+
+  /** A record that fails does not stop the others. */
+  private async finish(records: readonly JournalRecord[], removed: readonly JournalRecord[], open: Set<JournalRecord>): Promise<void> {
+    const failures: Failure[] = [];
+    for (const record of [...records, ...removed])
+      await Promise.allSettled([this.conclude(record, records.includes(record), open, failures)]);
+    const [failure] = failures;
+    if (failure === undefined) return;
+    const state =
+      records.length === 0
+        ? `The ${nounOf(failure.record)} is deleted, and the server keeps trying to remove its data`
+        : 'The change is saved, and the server keeps trying to clean up after it';
+    throw faultFrom(state, failure.error);
+  }
+
+  private async conclude(record: JournalRecord, isCommitted: boolean, open: Set<JournalRecord>, failures: Failure[]): Promise<void> {
+    try {
+      const rename = blockingRename(failures, record);
+      if (rename !== undefined) throw unfinished(rename);
+      await this.recovery.conclude(record, isCommitted);
+      open.delete(record);
+      this.journal.close(record);
+    } catch (error) {
+      failures.push({ record, error });
+      throw error;
+    }
+  }
+
+  private defer(record: JournalRecord): void {
+    this.journal.leave(record);
+    this.recovery.retryLater(record);
+  }
+}

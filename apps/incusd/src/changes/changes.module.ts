@@ -1,0 +1,10 @@
+import { Global, Module } from '@nestjs/common';
+import { ChangeRunner } from './change-runner.js';
+import { Journal } from './journal.js';
+import { Recovery } from './recovery.js';
+
+const engine = [Journal, Recovery, ChangeRunner];
+
+@Global()
+@Module({ providers: engine, exports: engine })
+export class ChangesModule {}

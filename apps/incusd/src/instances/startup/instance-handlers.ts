@@ -1,0 +1,118 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { findInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { type InstanceRecord, findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { type RecordHandlers, reconciling } from '../../changes/record-handler.js';
+import type { JournalRecord, RootVolume } from '../../changes/records.js';
+import { instancePlace } from '../../storage/core/export-place.js';
+import { ExportFiles } from '../../storage/exports/export-files.js';
+import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
+import { type SnapshotPlaces, snapshotHandler, snapshotRenameHandler } from '../../storage/snapshots/snapshot-handlers.js';
+import { StoreOf } from '../../store.port.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { volumeAt } from '../core/root-volume.js';
+import { RunningCopies } from '../snapshots/running-copies.js';
+import { InterruptedUpdates } from './interrupted-updates.js';
+
+export const INSTANCE_RECORDS = [
+  'instance-creation',
+  'instance-rename',
+  'instance-restore',
+  'instance-update',
+  'instance-snapshot',
+  'instance-snapshot-rename',
+] as const;
+type Kind = (typeof INSTANCE_RECORDS)[number] | 'instance-freeze';
+type Restore = JournalRecord<'instance-restore' | 'instance-update'>;
+
+const rowOf = (view: View, { project, name }: RootVolume): InstanceRecord | undefined => findInstance(view, project, name);
+const isRestored = (view: View, { volume, generation }: Restore): boolean =>
+  rowOf(view, volume)?.config['volatile.uuid.generation'] === generation;
+const renamed = ({ volume, newName }: JournalRecord<'instance-rename'>): RootVolume => ({ ...volume, name: newName });
+
+/** Finishes and undoes the steps that change instances and their snapshots. `MoveEnds` does that for moves. */
+@Injectable()
+export class InstanceHandlers {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(InterruptedUpdates) private readonly updates: InterruptedUpdates,
+    @Inject(ExportFiles) private readonly exports: ExportFiles,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+  ) {}
+
+  all(): RecordHandlers<Kind> {
+    const lock = ({ volume }: JournalRecord<Kind>, work: () => Promise<void>): Promise<void> => {
+      const instance = this.instanceAt(volume);
+      return instance === undefined ? work() : this.runtime.forRecovery(instance.id, work);
+    };
+    const restore = {
+      lock,
+      isCommitted: isRestored,
+      finish: ({ volume }: Restore) => this.snapshots.finishRestore(volumeAt(volume)),
+      undo: (record: Restore) => this.undoRestore(record),
+      // In a shared pool also a committed one: the next member would bring back its former files.
+      blocksUse: (record: Restore) =>
+        this.store.readNow((view) => isRestored(view, record)) ? this.volumes.isShared(record.volume) : !this.isRunning(record.volume),
+    };
+    return {
+      'instance-creation': { isCommitted: (view, { volume }) => rowOf(view, volume) !== undefined, undo: (record) => this.remove(record) },
+      'instance-rename': {
+        lock,
+        // A different instance may have taken the former name since.
+        isCommitted: (view, record) =>
+          rowOf(view, record.volume) === undefined ||
+          (this.volumes.isOwned(view, renamed(record)) && !this.volumes.isOwned(view, record.volume)),
+        redo: (record) => this.rename(record.volume, renamed(record)),
+        undo: (record) => this.rename(renamed(record), record.volume),
+        blocksUse: () => true,
+      },
+      'instance-restore': restore,
+      'instance-update': { ...restore, undo: (record) => this.updates.end(record).then(() => this.undoRestore(record)) },
+      'instance-snapshot': { lock, ...snapshotHandler<'instance-snapshot'>(({ volume }) => this.snapshotsOf(volume)) },
+      'instance-snapshot-rename': { lock, ...snapshotRenameHandler<'instance-snapshot-rename'>(({ volume }) => this.snapshotsOf(volume)) },
+      'instance-freeze': { lock, ...reconciling<'instance-freeze'>(async ({ volume }) => this.copies.thaw(this.instanceAt(volume))) },
+    };
+  }
+
+  private async remove({ volume, instanceId }: JournalRecord<'instance-creation'>): Promise<void> {
+    if (instanceId !== undefined) await this.runtime.driver(volume.type).forget({ id: instanceId, key: volumeAt(volume).key });
+    await this.exports.removeAll(instancePlace(volumeAt(volume).key));
+    await this.volumes.remove(volumeAt(volume));
+  }
+
+  private async rename(from: RootVolume, to: RootVolume): Promise<void> {
+    // The files belong to a different instance.
+    if (this.store.readNow((view) => this.volumes.isOwned(view, from))) return;
+    await this.exports.follow(instancePlace(volumeAt(from).key), instancePlace(volumeAt(to).key));
+    await this.volumes.finishRename(volumeAt(from), volumeAt(to));
+  }
+
+  private async undoRestore({ volume }: Restore): Promise<void> {
+    if (this.isRunning(volume))
+      throw conflict('The instance runs on the files of a failed update or restore. Stop it, so that its previous files can come back');
+    await this.snapshots.undoRestore(volumeAt(volume));
+  }
+
+  private snapshotsOf(root: RootVolume): SnapshotPlaces {
+    const volume = volumeAt(root);
+    return {
+      isStored: (view, name) => findInstanceSnapshot(view, rowOf(view, root)?.id ?? 0, name) !== undefined,
+      isOnDisk: (name) => this.snapshots.exists(volume, name),
+      rename: (name, newName) => this.snapshots.rename(volume, name, newName),
+      delete: (name) => this.snapshots.remove(volume, name),
+    };
+  }
+
+  private isRunning(volume: RootVolume): boolean {
+    return this.runtime.isRunning(this.instanceAt(volume)?.id ?? 0);
+  }
+
+  private instanceAt(volume: RootVolume): InstanceRecord | undefined {
+    return this.store.readNow((view) => rowOf(view, volume));
+  }
+}

@@ -1,0 +1,81 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { type LockWait, Locks } from '@incus/base/locks.js';
+import type { VolumeKey } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { Journal } from '../../changes/journal.js';
+import { LOCK_TIMEOUT_MS, type LockDeadline, lockWait } from '../../changes/lock-wait.js';
+import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
+import { volumeSubject } from '../../changes/records.js';
+import { Recovery } from '../../changes/recovery.js';
+import { nested } from '../core/nested.js';
+
+type Locked = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'>;
+
+export interface VolumeLockOptions extends LockDeadline {
+  /** Names work that interrupts a backup or replication that reads the volume. Other work waits briefly, and is then refused. */
+  readonly urgent?: string;
+  /** The work does not change the volume's disk, and runs beside such a reader. */
+  readonly onlyReads?: boolean;
+  /** The work deletes or releases the volume, so it also runs if an earlier change cannot be recovered. */
+  readonly givesUp?: boolean;
+}
+
+const keyOf = ({ pool, project, type, name }: Locked): string => [pool, project, type, name].join('/');
+
+const waitFor = ({ name }: Locked, deadline: LockDeadline): LockWait =>
+  lockWait(deadline, () => conflict(`Volume "${name}" is busy with a backup or another operation`));
+
+/** Serializes the changes of a custom volume and its snapshots. Taking a lock recovers the volume's pending changes. */
+@Injectable()
+export class VolumeLocks {
+  private readonly locks = new Locks();
+  private readonly nbdLocks = new Map<string, NbdLock>();
+
+  constructor(
+    @Inject(Journal) private readonly journal: Journal,
+    @Inject(Recovery) private readonly recovery: Recovery,
+  ) {}
+
+  run<T>(volume: Locked, work: () => Promise<T>, options: VolumeLockOptions = {}): Promise<T> {
+    const locked = async (): Promise<T> => {
+      await this.requireNoNbd(volume, options);
+      const subjects = volume.type === 'custom' ? [volumeSubject(volume)] : [];
+      await (options.givesUp === true ? this.recovery.ofSubjects(subjects) : this.recovery.beforeUse(...subjects));
+      return work();
+    };
+    return this.locks.run(keyOf(volume), locked, waitFor(volume, options));
+  }
+
+  /** Always locks in the same order, to avoid a deadlock. */
+  runAll<T>(volumes: readonly Locked[], work: () => Promise<T>, options?: VolumeLockOptions): Promise<T> {
+    const sorted = [...new Map(volumes.map((volume) => [keyOf(volume), volume]))].sort(([a], [b]) => (a < b ? -1 : 1));
+    return nested(sorted, ([, volume], inner) => this.run(volume, inner, options), work);
+  }
+
+  forRecovery(volume: Locked, work: () => Promise<void>): Promise<void> {
+    return this.locks.run(keyOf(volume), work, waitFor(volume, { timeoutMs: LOCK_TIMEOUT_MS }));
+  }
+
+  /** For uses that hold no lock, such as file access and attaching. Waits for a restore that may still be undone. */
+  async beforeUse(volume: Locked): Promise<void> {
+    const subject = volumeSubject(volume);
+    const isUndecided = this.journal
+      .list('volume-restore')
+      .some((one) => one.decidedBy !== undefined && volumeSubject(one.volume) === subject);
+    await (isUndecided ? this.run(volume, () => Promise.resolve()) : this.recovery.beforeUse(subject));
+  }
+
+  /** Refuses all further locks until it is released. Call it while holding the volume's lock. */
+  lockForNbd(volume: Locked, reader?: DiskReader): NbdLock {
+    const lock = new NbdLock(`Volume "${volume.name}"`, reader);
+    this.nbdLocks.set(keyOf(volume), lock);
+    void lock.released.then(() => this.nbdLocks.delete(keyOf(volume)));
+    return lock;
+  }
+
+  /** @throws Fault `conflict` while an NBD client or a reader has the volume to itself */
+  async requireNoNbd(volume: Locked, { urgent, onlyReads = false }: VolumeLockOptions = {}): Promise<void> {
+    const lock = this.nbdLocks.get(keyOf(volume));
+    if (!onlyReads || lock?.reader === undefined) await lock?.requireReleased(urgent);
+  }
+}
