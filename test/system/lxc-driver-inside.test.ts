@@ -8,7 +8,8 @@ import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
 import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
-import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
+import { SftpClient } from '@incus/client/sftp-client.js';
+import { writeBySftp } from '../fixtures/sftp-files.js';
 import { bed, hostCommand, request, run, SIDECAR, specOf, start, until, useBed, when } from '../fixtures/lxc-bed.js';
 
 // Whatever waits has a deadline of its own; this one is for a machine with other work to do.
@@ -184,29 +185,34 @@ when('inside containers on LXC', () => {
 
   describe('files', () => {
     const connect = async (spec: ContainerSpec, handle: InstanceHandle | undefined) =>
-      SftpClient.connect(await bed.driver.openFiles(spec, handle));
+      SftpClient.over(await bed.driver.openFiles(spec, handle));
 
     test.each([false, true])('read, write, list and attributes; running: %p', async (isRunning) => {
       const spec = specOf(`files-${isRunning}`);
       const client = await connect(spec, isRunning ? await start(spec) : undefined);
       const content = Buffer.from(Array.from({ length: 700_001 }, (_, index) => index % 251));
       await client.mkdir('/root/dir', { mode: 0o710 });
-      expect(await client.writeFile('/root/dir/file', [content.subarray(0, 10), content.subarray(10)], { mode: 0o640 })).toBe(
-        content.length,
-      );
-      await client.writeFile('/root/dir/file', [Buffer.from('end')], { append: true });
-      await client.setstat('/root/dir/file', { uid: 1000, gid: 1001, mode: 0o4755, atime: 7, mtime: 9 });
-      const found = await client.readFile('/root/dir/file');
-      expect(found.attributes).toEqual({ size: content.length + 3, uid: 1000, gid: 1001, mode: 0o104755, atime: 7, mtime: 9 });
+      await writeBySftp(client, '/root/dir/file', [content.subarray(0, 10), content.subarray(10)], { mode: 0o640 });
+      await writeBySftp(client, '/root/dir/file', [Buffer.from('end')], { append: true });
+      await client.setStat('/root/dir/file', { uid: 1000, gid: 1001, mode: 0o4755, accessed: 7, modified: 9 });
+      const found = await client.openReadStream('/root/dir/file');
+      expect(await client.stat('/root/dir/file')).toEqual({
+        size: content.length + 3,
+        uid: 1000,
+        gid: 1001,
+        mode: 0o104755,
+        accessed: 7,
+        modified: 9,
+      });
       const chunks: Buffer[] = [];
-      for await (const chunk of found.content) chunks.push(chunk as Buffer);
+      for await (const chunk of found) chunks.push(chunk as Buffer);
       expect(Buffer.concat(chunks).equals(Buffer.concat([content, Buffer.from('end')]))).toBe(true);
-      expect((await client.readdir('/root/dir')).map(({ name }) => name)).toEqual(['file']);
+      expect((await client.readDir('/root/dir')).map(({ name }) => name)).toEqual(['file']);
       expect(statSync(join(spec.rootfsPath, 'root/dir/file')).uid).toBe(1000);
       await client.rename('/root/dir/file', '/root/moved');
       await client.rmdir('/root/dir');
       await client.remove('/root/moved');
-      await expect(client.stat('/root/moved')).rejects.toMatchObject({ isNotFound: true });
+      await expect(client.stat('/root/moved')).rejects.toMatchObject({ code: 2 });
       client.close();
     });
 
@@ -221,11 +227,11 @@ when('inside containers on LXC', () => {
         proc: `/proc/1/root${secret}`,
       })) {
         await client.symlink(target, `/root/${name}`);
-        await expect(client.readFile(`/root/${name}`)).rejects.toThrow();
-        await client.writeFile(`/root/${name}`, [Buffer.from('guest')]).catch(() => undefined);
+        await expect(client.openReadStream(`/root/${name}`)).rejects.toThrow();
+        await writeBySftp(client, `/root/${name}`, [Buffer.from('guest')]).catch(() => undefined);
       }
       await client.symlink(bed.base, '/root/dir');
-      await expect(client.readdir('/root/dir')).rejects.toThrow();
+      await expect(client.readDir('/root/dir')).rejects.toThrow();
       expect(readFileSync(secret, 'utf8')).toBe('host');
       client.close();
     });
@@ -236,11 +242,11 @@ when('inside containers on LXC', () => {
       hostCommand('mkfifo', join(spec.rootfsPath, 'root/pipe'));
       for (const handle of [undefined, await start(spec)]) {
         const client = await connect(spec, handle);
-        await expect(client.readFile('/root/null')).rejects.toThrow('permission denied');
-        await expect(client.readFile('/root/pipe')).rejects.toThrow('permission denied');
-        await expect(client.writeFile('/root/pipe', [Buffer.from('x')])).rejects.toThrow('permission denied');
+        await expect(client.openReadStream('/root/null')).rejects.toThrow('permission denied');
+        await expect(client.openReadStream('/root/pipe')).rejects.toThrow('permission denied');
+        await expect(writeBySftp(client, '/root/pipe', [Buffer.from('x')])).rejects.toThrow('permission denied');
         // Clients open directories to ask for their attributes; there is nothing to read.
-        await expect(client.readFile('/root').then(({ content }) => text(content))).rejects.toThrow('is a directory');
+        await expect(client.openReadStream('/root').then(text)).rejects.toThrow('is a directory');
         client.close();
       }
     });

@@ -7,7 +7,7 @@ import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.j
 import { readsUsage } from '@incus/drivers/instance/capabilities/usage-reading.js';
 import { inspectProcess } from '@incus/drivers/host/kernel/detached.js';
 import { closeProcessBroker } from '@incus/drivers/host/programs/process.js';
-import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
+import { SftpClient } from '@incus/client/sftp-client.js';
 import {
   bed,
   groupsNamed,
@@ -93,8 +93,8 @@ when('containers on LXC', () => {
         await until('the end of init', () => inspectProcess(handle.pid) === undefined);
         await expect(bed.driver.exec(spec, handle, request(['true']))).rejects.toThrow('Instance is not running');
         await bed.driver.requestShutdown(spec);
-        const files = await SftpClient.connect(await bed.driver.openFiles(spec, handle));
-        expect((await files.readdir('/')).map(({ name }) => name)).toContain('etc');
+        const files = await SftpClient.over(await bed.driver.openFiles(spec, handle));
+        expect((await files.readDir('/')).map(({ name }) => name)).toContain('etc');
         files.close();
       } finally {
         process.kill(monitor, 'SIGCONT');

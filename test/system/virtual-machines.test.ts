@@ -34,7 +34,8 @@ import type { ProxySpec } from '@incus/drivers/instance/spec/proxy.js';
 import { StockAgents } from '@incus/drivers/instance/qemu/agent/stock-agents.js';
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import { QemuDriver } from '@incus/drivers/instance/qemu/qemu.driver.js';
-import { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
+import { SftpClient } from '@incus/client/sftp-client.js';
+import { writeBySftp } from '../fixtures/sftp-files.js';
 import { machineFiles, machinesAreUsable, SerialLine, spiceHello } from '../fixtures/machine.js';
 import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
@@ -166,10 +167,10 @@ describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('virtual machin
   });
 
   test('files go in and out, and programs in the guest ask their host', async () => {
-    const files = await SftpClient.connect(await driver.openFiles(spec, handle));
-    await files.writeFile('/run/relay', createReadStream(SIDECAR));
-    await files.setstat('/run/relay', { mode: 0o755 });
-    const { content } = await files.readFile('/run/relay');
+    const files = await SftpClient.over(await driver.openFiles(spec, handle));
+    await writeBySftp(files, '/run/relay', createReadStream(SIDECAR));
+    await files.setStat('/run/relay', { mode: 0o755 });
+    const content = await files.openReadStream('/run/relay');
     expect(await buffer(content)).toEqual(readFileSync(SIDECAR));
     files.close();
     const host = createServer((request, response) => {

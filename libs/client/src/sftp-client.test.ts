@@ -134,3 +134,21 @@ test('a lost connection fails what is waiting and what comes', async () => {
   await expect(waiting).rejects.toThrow('connection lost');
   await expect(client.stat('/x')).rejects.toThrow('connection lost');
 });
+
+test('a file is read from an offset, and one that cannot be opened is an error before the first read', async () => {
+  const { client, server } = await start(10_000);
+  server.files.set('/f', content);
+  const read = Buffer.concat((await (await client.openReadStream('/f', 77)).toArray()) as Buffer[]);
+  expect(read.equals(content.subarray(77))).toBe(true);
+  await expect(client.openReadStream('/nope')).rejects.toThrow('file does not exist');
+});
+
+test.each([
+  [0, 'too short'],
+  [2 ** 30, 'too long'],
+])('a packet of %d bytes ends the connection', async (length, message) => {
+  const [ours, theirs] = connectedPair();
+  const connecting = SftpClient.over(ours);
+  for (const part of new PacketWriter().uint32(length).finish().slice(1)) theirs.write(part);
+  await expect(connecting).rejects.toThrow(message);
+});

@@ -8,10 +8,12 @@ import { OpenFlag, Packet, PacketReader, PacketWriter, SftpStatus } from './sftp
 const VERSION = 3;
 /** Largest packet accepted, in bytes; a server that sends more is not speaking SFTP. */
 const PACKET_BYTES_MAX = 256 * 1024;
+/** A type and an ID. */
+const PACKET_BYTES_MIN = 5;
 /** Data per read or write. Servers must take 32 KiB (§3 of the draft). */
 const CHUNK_BYTES = 32 * 1024;
-/** Requests on their way at once for one file: enough to fill the pipe, few enough not to fill memory. */
-const IN_FLIGHT_MAX = 32;
+/** Data on its way at once for one file: enough to fill the pipe, little enough not to fill memory. */
+const IN_FLIGHT_BYTES = 1024 * 1024;
 
 /** The other side refused. Messages are those of the Go library stock clients use. */
 export class SftpError extends Error {
@@ -20,7 +22,8 @@ export class SftpError extends Error {
   constructor(
     /** One of SftpStatus. */
     readonly code: number,
-    detail: string,
+    /** The server's own words, such as `directory not empty`. */
+    readonly detail: string,
   ) {
     super(wordsFor(code, detail));
   }
@@ -59,11 +62,17 @@ interface Waiting {
 export class SftpClient {
   private readonly waiting = new Map<number, Waiting>();
   private nextId = 1;
-  private buffered: Buffer = Buffer.alloc(0);
+  private buffered: Buffer[] = [];
+  /** How many bytes the next packet lacks at least. */
+  private missing = 0;
   private ended: Error | undefined;
   private onVersion: (() => void) | undefined;
 
-  private constructor(private readonly connection: Duplex) {}
+  private constructor(
+    private readonly connection: Duplex,
+    /** @internal For the streams. */
+    readonly chunkBytes: number,
+  ) {}
 
   /** Files of an instance, running or not. */
   static async ofInstance(client: IncusClient, instance: string): Promise<SftpClient> {
@@ -82,9 +91,9 @@ export class SftpClient {
     return SftpClient.over(socket, head);
   }
 
-  /** Speaks SFTP on any connection. */
-  static async over(connection: Duplex, head: Buffer = Buffer.alloc(0)): Promise<SftpClient> {
-    const client = new SftpClient(connection);
+  /** Speaks SFTP on any connection. @param chunkBytes Data per request, for a server that is known to take more than it must. */
+  static async over(connection: Duplex, head: Buffer = Buffer.alloc(0), chunkBytes = CHUNK_BYTES): Promise<SftpClient> {
+    const client = new SftpClient(connection, chunkBytes);
     await client.start(head);
     return client;
   }
@@ -95,7 +104,7 @@ export class SftpClient {
       this.waiting.set(0, { resolve: () => resolve(), reject });
       this.connection.on('data', (chunk: Buffer) => this.receive(chunk));
       this.connection.on('error', (error: Error) => this.fail(error));
-      this.connection.on('close', () => this.fail(new Error('connection lost')));
+      for (const event of ['end', 'close']) this.connection.on(event, () => this.fail(new Error('connection lost')));
       this.send(new PacketWriter().byte(Packet.Init).uint32(VERSION));
       if (head.length > 0) this.receive(head);
     });
@@ -161,12 +170,24 @@ export class SftpClient {
 
   /** The content of a file, read ahead. */
   createReadStream(file: string): Readable {
-    return Readable.from(this.chunks(file), { objectMode: false, highWaterMark: CHUNK_BYTES * 4 });
+    return contentStream(this.chunks(() => this.openFile(file, OpenFlag.Read), 0));
+  }
+
+  /** As {@link createReadStream}, from an offset. It rejects if the file cannot be opened. */
+  async openReadStream(file: string, offset = 0): Promise<Readable> {
+    const handle = await this.openFile(file, OpenFlag.Read);
+    return contentStream(this.chunks(() => Promise.resolve(handle), offset));
   }
 
   /** Replaces the content of a file, creating it if need be. `finish` comes when the other side has everything. */
   createWriteStream(file: string, attributes: FileAttributes = {}): Writable {
-    return new SftpWriteStream(this, file, attributes);
+    return new SftpWriteStream(this, () => this.openFile(file, writeFlags(false), attributes));
+  }
+
+  /** As {@link createWriteStream}, and it can append. It rejects if the file cannot be opened. */
+  async openWriteStream(file: string, attributes: FileAttributes = {}, { append = false } = {}): Promise<Writable> {
+    const handle = await this.openFile(file, writeFlags(append), attributes);
+    return new SftpWriteStream(this, () => Promise.resolve(handle));
   }
 
   /** @internal For the streams. */
@@ -184,32 +205,27 @@ export class SftpClient {
     return this.command(Packet.Close, (packet) => packet.bytes(handle));
   }
 
-  private async *chunks(file: string): AsyncGenerator<Buffer> {
-    const handle = await this.openFile(file, OpenFlag.Read);
-    const ahead: Promise<Buffer | undefined>[] = [];
-    let offset = 0;
-    const askForMore = (): void => {
-      const chunk = this.readAt(handle, offset, CHUNK_BYTES);
-      chunk.catch(() => undefined); // reported when it is its turn
-      ahead.push(chunk);
-      offset += CHUNK_BYTES;
+  private async *chunks(open: () => Promise<Buffer>, from: number): AsyncGenerator<Buffer> {
+    const handle = await open();
+    const ask = (offset: number, length: number) => {
+      const data = this.readAt(handle, offset, length);
+      data.catch(() => undefined); // It is reported in order.
+      return { offset, length, data };
     };
+    const ahead: ReturnType<typeof ask>[] = [];
     try {
-      let position = 0;
-      for (;;) {
-        while (ahead.length < IN_FLIGHT_MAX) askForMore();
-        const chunk = await ahead.shift()!;
-        if (chunk === undefined) return;
+      for (let asked = from; ; ) {
+        for (; ahead.length * this.chunkBytes < IN_FLIGHT_BYTES; asked += this.chunkBytes) ahead.push(ask(asked, this.chunkBytes));
+        const { offset, length, data } = ahead.shift()!;
+        const chunk = await data;
+        if (chunk === undefined || chunk.length === 0) return;
+        // A short read need not be the end of the file.
+        if (chunk.length < length) ahead.unshift(ask(offset + chunk.length, length - chunk.length));
         yield chunk;
-        position += chunk.length;
-        if (chunk.length === CHUNK_BYTES) continue;
-        // A short read: what was asked for behind it is at the wrong place.
-        await Promise.allSettled(ahead.splice(0));
-        offset = position;
       }
     } finally {
-      await Promise.allSettled(ahead);
-      await this.closeHandle(handle);
+      await Promise.allSettled(ahead.map(({ data }) => data));
+      if (this.ended === undefined) await this.closeHandle(handle);
     }
   }
 
@@ -271,16 +287,24 @@ export class SftpClient {
     this.connection.uncork();
   }
 
+  /** The server may be the agent of a VM, which can send anything. */
   private receive(chunk: Buffer): void {
-    this.buffered = this.buffered.length === 0 ? chunk : Buffer.concat([this.buffered, chunk]);
-    while (this.buffered.length >= 4) {
-      const length = this.buffered.readUInt32BE(0);
+    this.buffered.push(chunk);
+    this.missing -= chunk.length;
+    if (this.missing > 0) return;
+    let rest = this.buffered.length === 1 ? chunk : Buffer.concat(this.buffered);
+    for (;;) {
+      this.missing = 4 - rest.length;
+      if (this.missing > 0) break;
+      const length = rest.readUInt32BE(0);
       if (length > PACKET_BYTES_MAX) return this.fail(new Error('sftp: packet too long'));
-      if (this.buffered.length < 4 + length) return;
-      const body = this.buffered.subarray(4, 4 + length);
-      this.buffered = this.buffered.subarray(4 + length);
-      this.handlePacket(new PacketReader(body));
+      if (length < PACKET_BYTES_MIN) return this.fail(new Error('sftp: packet too short'));
+      this.missing = 4 + length - rest.length;
+      if (this.missing > 0) break;
+      this.handlePacket(new PacketReader(rest.subarray(4, 4 + length)));
+      rest = rest.subarray(4 + length);
     }
+    this.buffered = rest.length === 0 ? [] : [rest];
   }
 
   private handlePacket(body: PacketReader): void {
@@ -304,12 +328,19 @@ export class SftpClient {
   }
 }
 
+const writeFlags = (append: boolean): number => OpenFlag.Write | OpenFlag.Create | (append ? OpenFlag.Append : OpenFlag.Truncate);
+
+const contentStream = (chunks: AsyncGenerator<Buffer>): Readable =>
+  Readable.from(chunks, { objectMode: false, highWaterMark: CHUNK_BYTES * 4 });
+
 function readNames(body: PacketReader): DirectoryEntry[] {
-  return Array.from({ length: body.uint32() }, () => {
+  const entries: DirectoryEntry[] = [];
+  for (let left = body.uint32(); left > 0; left--) {
     const name = body.text();
     body.text(); // the long form, meant for people
-    return { name, attributes: body.attributes() };
-  });
+    entries.push({ name, attributes: body.attributes() });
+  }
+  return entries;
 }
 
 class SftpWriteStream extends Writable {
@@ -320,10 +351,9 @@ class SftpWriteStream extends Writable {
 
   constructor(
     private readonly sftp: SftpClient,
-    private readonly file: string,
-    private readonly attributes: FileAttributes,
+    private readonly openFile: () => Promise<Buffer>,
   ) {
-    super({ highWaterMark: CHUNK_BYTES * IN_FLIGHT_MAX });
+    super({ highWaterMark: IN_FLIGHT_BYTES });
   }
 
   override _construct(done: Done): void {
@@ -339,14 +369,15 @@ class SftpWriteStream extends Writable {
   }
 
   private async open(): Promise<void> {
-    this.fileHandle = await this.sftp.openFile(this.file, OpenFlag.Write | OpenFlag.Create | OpenFlag.Truncate, this.attributes);
+    this.fileHandle = await this.openFile();
   }
 
   private async sendParts(chunk: Buffer): Promise<void> {
-    for (let at = 0; at < chunk.length; at += CHUNK_BYTES) {
-      while (this.pending.size >= IN_FLIGHT_MAX) await Promise.race(this.pending);
+    const { chunkBytes } = this.sftp;
+    for (let at = 0; at < chunk.length; at += chunkBytes) {
+      while (this.pending.size * chunkBytes >= IN_FLIGHT_BYTES) await Promise.race(this.pending);
       if (this.failure !== undefined) throw this.failure;
-      this.sendPart(chunk.subarray(at, at + CHUNK_BYTES));
+      this.sendPart(chunk.subarray(at, at + chunkBytes));
     }
   }
 

@@ -1,4 +1,4 @@
-import type { SftpClient } from '@incus/drivers/sftp/sftp-client.js';
+import type { SftpClient } from '@incus/client/sftp-client.js';
 
 const KEPT_MS = 5_000;
 /** Each is a process: whoever visits a thousand instances leaves none behind. */

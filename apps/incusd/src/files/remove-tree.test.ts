@@ -1,12 +1,12 @@
 import { expect, test } from '@jest/globals';
-import { type SftpClient, SftpError } from '@incus/drivers/sftp/sftp-client.js';
+import { type SftpClient, SftpError } from '@incus/client/sftp-client.js';
 import { emptyDirectory } from './remove-tree.js';
 
 const NO_SUCH_FILE = 2;
 
 /** Empties a directory that lists a name which is then not found. */
 function emptyWith(name: string): Promise<void> {
-  const client = { readdir: () => Promise.resolve([{ name }]), lstat: () => Promise.reject(new SftpError(NO_SUCH_FILE, 'not found')) };
+  const client = { readDir: () => Promise.resolve([{ name }]), lstat: () => Promise.reject(new SftpError(NO_SUCH_FILE, 'not found')) };
   return emptyDirectory(client as unknown as SftpClient, '/data', new AbortController().signal);
 }
 

@@ -1,6 +1,7 @@
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { fileTypeOf, type SftpClient, SftpError } from '@incus/drivers/sftp/sftp-client.js';
+import { isMissing, type SftpClient } from '@incus/client/sftp-client.js';
+import { isDirectory } from '@incus/client/sftp-packets.js';
 
 /** Linux takes no longer path. The agent of a VM could report directories without end. */
 const PATH_MAX = 4096;
@@ -15,10 +16,10 @@ export function treeRoot(path: string): string {
 /** Deletes everything in a directory. Links are deleted, not followed. */
 export async function emptyDirectory(client: SftpClient, directory: string, signal: AbortSignal): Promise<void> {
   if (directory.length > PATH_MAX) throw invalid(`Cannot delete paths of more than ${PATH_MAX} characters`);
-  for (const { name } of await client.readdir(directory)) {
+  for (const { name } of await client.readDir(directory)) {
     signal.throwIfAborted();
     await removeEntry(client, `${directory}/${name}`, signal).catch((error: unknown) => {
-      if (!(error instanceof SftpError && error.isNotFound)) throw error;
+      if (!isMissing(error)) throw error;
       // Any other file that is not found was deleted by the guest meanwhile.
       if (name.includes('\uFFFD'))
         throw invalid(`Cannot delete ${quote(`${directory}/${name}`)}: its name is not valid UTF-8. Delete it from inside the instance`);
@@ -27,7 +28,7 @@ export async function emptyDirectory(client: SftpClient, directory: string, sign
 }
 
 async function removeEntry(client: SftpClient, path: string, signal: AbortSignal): Promise<void> {
-  if (fileTypeOf(await client.lstat(path)) !== 'directory') return client.remove(path);
+  if (!isDirectory(await client.lstat(path))) return client.remove(path);
   await emptyDirectory(client, path, signal);
   await client.rmdir(path);
 }

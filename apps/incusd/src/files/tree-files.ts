@@ -1,9 +1,10 @@
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { Fault, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { FX } from '@incus/drivers/sftp/sftp-wire.js';
-import { fileTypeOf, type SftpAttributes, SftpClient, SftpError } from '@incus/drivers/sftp/sftp-client.js';
+import { isMissing, SftpClient, SftpError } from '@incus/client/sftp-client.js';
+import { type FileAttributes, isDirectory, isRegular, isSymlink, SftpStatus } from '@incus/client/sftp-packets.js';
 import { readAll } from '../http/body.js';
 import type { FileTree } from './file-tree.js';
 import { emptyDirectory, treeRoot } from './remove-tree.js';
@@ -37,6 +38,8 @@ export interface Ownership {
 /** Without a umask on the other side, somebody has to say it. */
 const DIRECTORY_MODE = 0o755;
 const FILE_MODE = 0o644;
+/** The native helper and the agent of a VM take more than the 32 KiB of the protocol. */
+const CHUNK_BYTES = 128 * 1024;
 
 /** What the API does with the files of a tree. Everything goes through the tree's confined server: the daemon opens no path of it. */
 export class TreeFiles {
@@ -73,7 +76,7 @@ export class TreeFiles {
   ): Promise<FileRead> {
     switch (facts.type) {
       case 'directory': {
-        const names = (await client.readdir(path)).map((entry) => entry.name).filter((name) => name !== '.' && name !== '..');
+        const names = (await client.readDir(path)).map((entry) => entry.name);
         return { kind: 'directory', facts, names: names.sort() };
       }
       case 'symlink': {
@@ -84,7 +87,7 @@ export class TreeFiles {
       case 'file': {
         // Of the size seen before: a file that grows meanwhile is sent as it was announced.
         const part = choose(facts.sizeBytes, facts);
-        const { content } = await client.readFile(path, part.first);
+        const content = await client.openReadStream(path, part.first);
         return { kind: 'content', facts, content: atMost(content, part.last - part.first + 1), part };
       }
       default:
@@ -102,9 +105,10 @@ export class TreeFiles {
       const existed = (await statIfThere(client, path)) !== undefined;
       // Appending to what is not there is an error in Incus, not a creation.
       if (options.append && !existed) throw notFound('Not Found');
-      await named('open', path, client.writeFile(path, content, { append: options.append, mode: options.mode ?? FILE_MODE }));
+      const writing = client.openWriteStream(path, { mode: options.mode ?? FILE_MODE }, options).then((file) => pipeline(content, file));
+      await named('open', path, writing);
       // An agent in a virtual machine does not look at the mode before.
-      if (!existed) await client.setstat(path, { ...ownerOf(options), mode: options.mode ?? FILE_MODE });
+      if (!existed) await client.setStat(path, { ...ownerOf(options), mode: options.mode ?? FILE_MODE });
     });
     this.tree.announce('pushed', path);
   }
@@ -112,7 +116,7 @@ export class TreeFiles {
   async makeSymlink(path: string, body: AsyncIterable<Buffer>): Promise<void> {
     const target = (await readAll(body)).toString('utf8');
     await this.change(async (client) => {
-      const current = await client.readlink(path).catch(() => undefined);
+      const current = await client.readLink(path).catch(() => undefined);
       if (current === target) return;
       await named(`symlink ${target}`, path, client.symlink(target, path));
       this.tree.announce('pushed', path);
@@ -123,7 +127,7 @@ export class TreeFiles {
     await this.change(async (client) => {
       if ((await statIfThere(client, path)) !== undefined) return;
       await named('mkdir', path, client.mkdir(path, { mode: options.mode ?? DIRECTORY_MODE }));
-      await client.setstat(path, { ...ownerOf(options), mode: options.mode ?? DIRECTORY_MODE });
+      await client.setStat(path, { ...ownerOf(options), mode: options.mode ?? DIRECTORY_MODE });
       this.tree.announce('pushed', path);
     });
   }
@@ -131,7 +135,7 @@ export class TreeFiles {
   async remove(path: string): Promise<void> {
     await this.change(async (client) => {
       const facts = await client.lstat(path);
-      await named('remove', path, fileTypeOf(facts) === 'directory' ? client.rmdir(path) : client.remove(path));
+      await named('remove', path, isDirectory(facts) ? client.rmdir(path) : client.remove(path));
     });
     this.tree.announce('deleted', path);
   }
@@ -140,7 +144,7 @@ export class TreeFiles {
   async removeTree(given: string, signal: AbortSignal): Promise<void> {
     const path = treeRoot(given);
     await this.change(async (client) => {
-      if (fileTypeOf(await client.lstat(path)) === 'directory') await named('remove', path, emptyDirectory(client, path, signal));
+      if (isDirectory(await client.lstat(path))) await named('remove', path, emptyDirectory(client, path, signal));
     });
     await this.remove(path);
   }
@@ -167,14 +171,14 @@ export class TreeFiles {
     // Its server may be gone, and what is asked of it cannot always be asked twice.
     if (
       kept !== undefined &&
-      (await kept.realpath('/').then(
+      (await kept.realPath('/').then(
         () => true,
         () => false,
       ))
     )
       return kept;
     kept?.close();
-    const connect = async (): Promise<SftpClient> => SftpClient.connect(await this.tree.connect());
+    const connect = async (): Promise<SftpClient> => SftpClient.over(await this.tree.connect(), undefined, CHUNK_BYTES);
     try {
       return await connect().catch((error: unknown) => (this.tree.mayLoseServer ? connect() : Promise.reject(error)));
     } catch (error) {
@@ -201,28 +205,28 @@ async function named<T>(attempted: string, path: string, work: Promise<T>): Prom
   try {
     return await work;
   } catch (error) {
-    if (!(error instanceof SftpError) || error.code !== FX.failure) throw error;
-    throw new SftpError(error.code, `sftp: ${quote(`${attempted} ${path}: ${error.message}`)} (SSH_FX_FAILURE)`);
+    if (!(error instanceof SftpError) || error.code !== SftpStatus.Failure) throw error;
+    throw new SftpError(error.code, `sftp: ${quote(`${attempted} ${path}: ${error.detail}`)} (SSH_FX_FAILURE)`);
   }
 }
 
-const statIfThere = (client: SftpClient, path: string): Promise<SftpAttributes | undefined> =>
+const statIfThere = (client: SftpClient, path: string): Promise<FileAttributes | undefined> =>
   client.stat(path).catch((error: unknown) => {
-    if (error instanceof SftpError && error.isNotFound) return undefined;
+    if (isMissing(error)) return undefined;
     throw error;
   });
 
 /** The final target as an absolute path inside the instance. */
 async function resolveLink(client: SftpClient, path: string): Promise<string> {
-  const target = await client.readlink(path);
-  return client.realpath(target.startsWith('/') ? target : posix.join(posix.dirname(path), target));
+  const target = await client.readLink(path);
+  return client.realPath(target.startsWith('/') ? target : posix.join(posix.dirname(path), target));
 }
 
-function factsOf(attributes: SftpAttributes): FileFacts {
-  const type = fileTypeOf(attributes);
-  if (type === 'other') throw new Fault('internal', 'Bad file type: other');
-  const { uid, gid, mode, size, mtime } = attributes;
-  return { type, uid, gid, mode, sizeBytes: size, modifiedMs: mtime * 1000 };
+function factsOf(attributes: FileAttributes): FileFacts {
+  const type = isDirectory(attributes) ? 'directory' : isSymlink(attributes) ? 'symlink' : 'file';
+  if (type === 'file' && !isRegular(attributes)) throw new Fault('internal', 'Bad file type: other');
+  const { uid = 0, gid = 0, mode = 0, size = 0, modified = 0 } = attributes;
+  return { type, uid, gid, mode, sizeBytes: size, modifiedMs: modified * 1000 };
 }
 
 const ownerOf = ({ uid, gid, mode }: Ownership): { uid?: number; gid?: number; mode?: number } => ({
@@ -241,7 +245,7 @@ function faultOf(error: unknown): unknown {
       { cause: error },
     );
   if (!(error instanceof SftpError)) return error;
-  if (error.isNotFound) return new Fault('not-found', 'Not Found', {}, { cause: error });
-  if (error.isPermissionDenied) return new Fault('forbidden', 'Forbidden', {}, { cause: error });
-  return new Fault('internal', error.message, {}, { cause: error });
+  if (isMissing(error)) return new Fault('not-found', 'Not Found', {}, { cause: error });
+  if (error.code === SftpStatus.PermissionDenied) return new Fault('forbidden', 'Forbidden', {}, { cause: error });
+  return new Fault('internal', error.detail, {}, { cause: error });
 }

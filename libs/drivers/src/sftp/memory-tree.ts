@@ -1,6 +1,5 @@
-import { FX } from './sftp-wire.js';
+import { FX, SftpRefusal } from './sftp-wire.js';
 import type { SftpAttributes, SftpAttributesPut } from './sftp-wire.js';
-import { SftpError } from './sftp-client.js';
 
 const S_IFDIR = 0o040000;
 const S_IFREG = 0o100000;
@@ -24,8 +23,8 @@ export interface MemoryNode {
   readonly entries: Map<string, MemoryNode>;
 }
 
-const refused = (text: string): SftpError => new SftpError(FX.failure, text);
-const missing = (): SftpError => new SftpError(FX.noSuchFile, 'no such file or directory');
+const refused = (text: string): SftpRefusal => new SftpRefusal(FX.failure, text);
+const missing = (): SftpRefusal => new SftpRefusal(FX.noSuchFile, 'no such file or directory');
 
 function node(mode: number): MemoryNode {
   return { mode, uid: 0, gid: 0, mtime: Math.trunc(Date.now() / 1000), content: Buffer.alloc(0), target: '', entries: new Map() };

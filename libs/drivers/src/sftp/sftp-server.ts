@@ -1,8 +1,7 @@
 import { duplexPair } from './duplex-pair.js';
 import type { Duplex } from 'node:stream';
 import { posix } from 'node:path';
-import { SftpError } from './sftp-client.js';
-import { FieldReader, FieldWriter, FX, FXP, OPEN, PacketCutter, type SftpAttributesPut } from './sftp-wire.js';
+import { FieldReader, FieldWriter, FX, FXP, OPEN, PacketCutter, SftpRefusal, type SftpAttributesPut } from './sftp-wire.js';
 import { attributesOf, isDirectory, isLink, type MemoryNode, type MemoryTree } from './memory-tree.js';
 
 interface Handle {
@@ -50,7 +49,7 @@ export class MemorySftpServer {
       const [type, reply] = this.obey(packet.readUInt8(0), fields);
       this.send(type, id, reply);
     } catch (error) {
-      const code = error instanceof SftpError ? error.code : error instanceof RangeError ? FX.badMessage : FX.failure;
+      const code = error instanceof SftpRefusal ? error.code : error instanceof RangeError ? FX.badMessage : FX.failure;
       this.send(FXP.status, id, status(code, error instanceof Error ? error.message : ''));
     }
   }
@@ -116,14 +115,14 @@ export class MemorySftpServer {
         return undefined;
       case FXP.readlink: {
         const link = this.tree.find(path, false);
-        if (!isLink(link)) throw new SftpError(FX.failure, 'invalid argument');
+        if (!isLink(link)) throw new SftpRefusal(FX.failure, 'invalid argument');
         return [FXP.name, oneName(link.target)];
       }
       case FXP.symlink:
         this.tree.symlink(path, fields.string());
         return undefined;
       default:
-        throw new SftpError(FX.opUnsupported, 'Unsupported operation');
+        throw new SftpRefusal(FX.opUnsupported, 'Unsupported operation');
     }
   }
 
@@ -143,7 +142,7 @@ export class MemorySftpServer {
 
   private openDirectory(path: string): readonly [number, FieldWriter] {
     const node = this.tree.find(path);
-    if (!isDirectory(node)) throw new SftpError(FX.failure, 'not a directory');
+    if (!isDirectory(node)) throw new SftpRefusal(FX.failure, 'not a directory');
     return this.addHandle({ node, append: false, names: [...node.entries.keys()] });
   }
 
@@ -155,7 +154,7 @@ export class MemorySftpServer {
 
   private handle(name: string): Handle {
     const handle = this.handles.get(name);
-    if (handle === undefined) throw new SftpError(FX.failure, 'bad file descriptor');
+    if (handle === undefined) throw new SftpRefusal(FX.failure, 'bad file descriptor');
     return handle;
   }
 
@@ -163,7 +162,7 @@ export class MemorySftpServer {
     const { node } = this.handle(fields.string());
     const offset = fields.u64();
     const data = node.content.subarray(offset, offset + fields.u32());
-    if (data.length === 0) throw new SftpError(FX.eof, 'EOF');
+    if (data.length === 0) throw new SftpRefusal(FX.eof, 'EOF');
     return [FXP.data, new FieldWriter().bytes(data)];
   }
 
@@ -176,7 +175,7 @@ export class MemorySftpServer {
   private readDirectory(name: string): readonly [number, FieldWriter] {
     const { node, names } = this.handle(name);
     const batch = names?.splice(0, 100) ?? [];
-    if (batch.length === 0) throw new SftpError(FX.eof, 'EOF');
+    if (batch.length === 0) throw new SftpRefusal(FX.eof, 'EOF');
     const reply = new FieldWriter().u32(batch.length);
     for (const entry of batch) {
       const found = node.entries.get(entry);

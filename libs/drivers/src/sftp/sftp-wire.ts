@@ -1,4 +1,4 @@
-/** SFTP version 3 on the wire: numbers of packets and the two ends of their fields. */
+/** SFTP version 3 on the wire, for the server of the fake drivers. The client is `libs/client/src/sftp-client.ts`. */
 
 export const FXP = {
   init: 1,
@@ -52,14 +52,18 @@ export interface SftpAttributesPut {
 /** Attributes as a server tells them; `mode` includes the type of the file. */
 export type SftpAttributes = Required<SftpAttributesPut>;
 
-const S_IFMT = 0o170000;
-const TYPES: Readonly<Record<number, SftpFileType>> = { 0o100000: 'file', 0o040000: 'directory', 0o120000: 'symlink' };
+/** Becomes a status packet. */
+export class SftpRefusal extends Error {
+  constructor(
+    /** One of `FX`. */
+    readonly code: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
 
-export type SftpFileType = 'file' | 'directory' | 'symlink' | 'other';
-
-export const fileTypeOf = (attributes: Pick<SftpAttributes, 'mode'>): SftpFileType => TYPES[attributes.mode & S_IFMT] ?? 'other';
-
-/** Builds the fields of a request. */
+/** Builds the fields of a reply. */
 export class FieldWriter {
   private readonly parts: Uint8Array[] = [];
 
@@ -113,7 +117,7 @@ export class FieldWriter {
   }
 }
 
-/** Takes an answer apart. @throws RangeError when it ends early. */
+/** Takes a request apart. @throws RangeError when it ends early. */
 export class FieldReader {
   private at = 0;
 
@@ -131,7 +135,7 @@ export class FieldReader {
 
   bytes(): Buffer {
     const size = this.u32();
-    if (this.at + size > this.buffer.length) throw new RangeError('SFTP answer ends early');
+    if (this.at + size > this.buffer.length) throw new RangeError('SFTP request ends early');
     this.at += size;
     return this.buffer.subarray(this.at - size, this.at);
   }
@@ -150,14 +154,9 @@ export class FieldReader {
       ...((flags & ATTR.acmodtime) === 0 ? {} : { atime: this.u32(), mtime: this.u32() }),
     };
   }
-
-  /** Attributes a server tells; what it does not tell is 0. */
-  attributes(): SftpAttributes {
-    return { size: 0, uid: 0, gid: 0, mode: 0, atime: 0, mtime: 0, ...this.attributesPut() };
-  }
 }
 
-/** Longest answer that is believed, in bytes: what OpenSSH allows. */
+/** The longest request, in bytes: what OpenSSH allows. */
 const PACKET_BYTES_MAX = 256 * 1024;
 
 /** Cuts a byte stream into packets, without their lengths. Copies only packets that span several chunks. */
@@ -165,7 +164,7 @@ export class PacketCutter {
   private chunks: Buffer[] = [];
   private size = 0;
 
-  /** @throws RangeError for a length no server sends. */
+  /** @throws RangeError for a length that no client sends. */
   *push(chunk: Buffer): Generator<Buffer> {
     this.chunks.push(chunk);
     this.size += chunk.length;

@@ -6,7 +6,8 @@ import { text } from 'node:stream/consumers';
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceSpec } from '../spec/instance-spec.js';
 import type { ExecRequest } from '../sessions.js';
-import { SftpClient } from '../../sftp/sftp-client.js';
+import { SftpClient } from '@incus/client/sftp-client.js';
+import { writeBySftp } from '../../../../../test/fixtures/sftp-files.js';
 import { FakeDriver } from './fake.driver.js';
 
 const spec = (name: string): InstanceSpec => ({
@@ -113,30 +114,30 @@ describe('files', () => {
   test('what is written over SFTP is read back, by commands too, and survives a stop', async () => {
     const { driver } = await opened();
     const handle = await driver.start(spec('c1'), never);
-    const client = await SftpClient.connect(await driver.openFiles(spec('c1')));
+    const client = await SftpClient.over(await driver.openFiles(spec('c1')));
     const large = Buffer.alloc(1_000_000, 'x');
-    expect(await client.writeFile('/root/big', [large], { mode: 0o600 })).toBe(large.length);
+    await writeBySftp(client, '/root/big', [large], { mode: 0o600 });
     await driver.kill(spec('c1'));
-    const { attributes, content } = await client.readFile('/root/big');
-    expect(attributes).toMatchObject({ size: large.length, mode: 0o100600, uid: 0 });
+    const content = await client.openReadStream('/root/big');
+    expect(await client.stat('/root/big')).toMatchObject({ size: large.length, mode: 0o100600, uid: 0 });
     expect((await text(content)).length).toBe(large.length);
-    await client.setstat('/root/big', { uid: 5, gid: 6 });
+    await client.setStat('/root/big', { uid: 5, gid: 6 });
     expect(await client.stat('/root/big')).toMatchObject({ uid: 5, gid: 6, size: large.length });
-    expect((await client.readdir('/root')).map((entry) => entry.name)).toEqual(['big']);
+    expect((await client.readDir('/root')).map((entry) => entry.name)).toEqual(['big']);
     client.close();
     expect(handle.pid).toBeGreaterThan(0);
   });
 
   test('symbolic links cannot lead out of the tree', async () => {
     const { driver } = await opened();
-    const client = await SftpClient.connect(await driver.openFiles(spec('c1')));
+    const client = await SftpClient.over(await driver.openFiles(spec('c1')));
     await client.symlink('../../../../etc/target', '/root/up');
     await client.symlink('/root/loop', '/root/loop');
-    await client.writeFile('/etc/target', [Buffer.from('inside')]);
-    expect(await text((await client.readFile('/root/up')).content)).toBe('inside');
+    await writeBySftp(client, '/etc/target', [Buffer.from('inside')]);
+    expect(await text(await client.openReadStream('/root/up'))).toBe('inside');
     await expect(client.stat('/root/loop')).rejects.toThrow('too many levels of symbolic links');
     await expect(client.rmdir('/etc')).rejects.toThrow('directory not empty');
-    await expect(client.lstat('/nowhere')).rejects.toMatchObject({ isNotFound: true });
+    await expect(client.lstat('/nowhere')).rejects.toMatchObject({ code: 2 });
     client.close();
   });
 });
