@@ -13,13 +13,18 @@
  * and hears lines: "start TOKEN PID", "fail TOKEN ERRNO", "exit TOKEN STATUS SIGNAL". `streams` has a bit for each of
  * the descriptors 0 to 3 that the program is to have; for each the daemon connects to SOCKET and says token and number.
  * The others are /dev/null, or for descriptor 0 the file `input`, if any. With bit 8 of `streams` the program runs as nobody
- * and can gain no rights. Only the process that started us may connect. Ends with descriptor 3; what it started goes on.
+ * and can gain no rights. Only the process that started us may connect.
+ *
+ * Each program leads a process group. SIGKILL goes to the group, other signals to the program; when the program ends, the rest
+ * of its group is killed. When descriptor 3 closes, the programs get SIGTERM, and SIGKILL after GRACE_MS. Those with bit 9 of
+ * `streams` are left to finish instead.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,6 +47,9 @@
 /* Orders and connections are matched within moments; beyond this many something is broken. */
 #define JOBS_MAX 4096
 #define AS_NOBODY (1U << 8)
+#define MUST_FINISH (1U << 9)
+#define GRACE_MS 3000
+#define GRACE_STEP_MS 5
 #define NOBODY 65534
 
 enum { ORDER_START = 1, ORDER_SIGNAL = 2 };
@@ -56,7 +64,7 @@ struct job {
 	/* The order's bytes, which the strings point into. */
 	char *order;
 	const char *cwd, *input;
-	bool as_nobody;
+	bool as_nobody, must_finish;
 	char **arguments, **variables;
 };
 
@@ -65,15 +73,15 @@ struct job {
 static struct job *jobs;
 static size_t job_count;
 static int listener, events;
-static pid_t daemon_pid;
+static pid_t daemon_pid, broker_pid;
 
 static void say(const char *verb, uint32_t token, const char *rest)
 {
 	char line[96];
 	int size = snprintf(line, sizeof(line), "%s %u %s\n", verb, token, rest);
 
-	if (write_all(ORDERS_FD, line, (size_t)size) < 0)
-		exit(0);
+	/* A daemon that is gone is noticed at the next read. */
+	write_all(ORDERS_FD, line, (size_t)size);
 }
 
 static struct job *job_of(uint32_t token)
@@ -144,6 +152,8 @@ static void __attribute__((noreturn)) become_program(struct job *job, int report
 {
 	sigset_t none;
 
+	if (setpgid(0, 0) < 0)
+		goto failed;
 	sigemptyset(&none);
 	for (int number = 1; number < NSIG; number++)
 		signal(number, SIG_DFL);
@@ -162,6 +172,9 @@ static void __attribute__((noreturn)) become_program(struct job *job, int report
 	if (job->cwd[0] != '\0' && chdir(job->cwd) < 0)
 		goto failed;
 	if (job->as_nobody && become_nobody() < 0)
+		goto failed;
+	/* For a broker that is killed together with the daemon. A change of user clears this, so it comes last. */
+	if (!job->must_finish && (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != broker_pid))
 		goto failed;
 	environ = job->variables;
 	execvp(job->arguments[0], job->arguments);
@@ -208,6 +221,56 @@ static void launch_if_ready(struct job *job)
 		launch(job);
 }
 
+/* --- ending --- */
+
+/* Collects a program that has ended, and kills the rest of its group. Returns NULL if none has ended. */
+static struct job *next_ended(int *status)
+{
+	for (;;) {
+		siginfo_t info = { 0 };
+		struct job *job = jobs;
+
+		/* Until it is collected, no other group can get its number. */
+		if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) < 0 || info.si_pid == 0)
+			return NULL;
+		kill(-info.si_pid, SIGKILL);
+		waitpid(info.si_pid, status, 0);
+		while (job != NULL && job->pid != info.si_pid)
+			job = job->next;
+		if (job != NULL)
+			return job;
+	}
+}
+
+/* Signals the programs that end with the daemon, and returns their count. */
+static int signal_programs(int number)
+{
+	int count = 0;
+
+	for (const struct job *job = jobs; job != NULL; job = job->next) {
+		if (job->pid <= 0 || job->must_finish)
+			continue;
+		kill(number == SIGKILL ? -job->pid : job->pid, number);
+		count++;
+	}
+	return count;
+}
+
+static void __attribute__((noreturn)) end_with_daemon(void)
+{
+	struct job *job;
+	int status;
+
+	signal_programs(SIGTERM);
+	for (int waited = 0; waited < GRACE_MS && signal_programs(0) > 0; waited += GRACE_STEP_MS) {
+		poll(NULL, 0, GRACE_STEP_MS);
+		while ((job = next_ended(&status)) != NULL)
+			forget(job);
+	}
+	signal_programs(SIGKILL);
+	exit(0);
+}
+
 /* --- orders --- */
 
 /* The next string of [at, end), which ends with NUL; fails where none is left. */
@@ -245,6 +308,7 @@ static void obey_start(struct job *job, char *order, size_t size, const uint32_t
 	job->order = order;
 	job->wanted = (numbers[0] & (ORDERED - 1)) | ORDERED;
 	job->as_nobody = (numbers[0] & AS_NOBODY) != 0;
+	job->must_finish = (numbers[0] & MUST_FINISH) != 0;
 	job->cwd = next_string(&at, end);
 	job->input = next_string(&at, end);
 	job->arguments = next_strings(&at, end, numbers[1]);
@@ -268,7 +332,7 @@ static void obey(char *order, size_t size)
 	}
 	/* Not waited for yet, so the number is still the program's. */
 	if (job->pid > 0)
-		kill(job->pid, (int)numbers[2]);
+		kill(numbers[2] == SIGKILL ? -job->pid : job->pid, (int)numbers[2]);
 	else if (job->wanted == 0 && job->present == 0)
 		forget(job);
 	free(order);
@@ -285,7 +349,7 @@ static void read_orders(void)
 	if (count < 0 && (errno == EINTR || errno == EAGAIN))
 		return;
 	if (count <= 0)
-		exit(0);
+		end_with_daemon();
 	used += (size_t)count;
 	if (used < wanted)
 		return;
@@ -370,19 +434,14 @@ static void hear_stream(int stream)
 static void reap(int signals)
 {
 	struct signalfd_siginfo info;
+	struct job *job;
 	int status;
-	pid_t pid;
 
 	if (read(signals, &info, sizeof(info)) < 0)
 		return;
-	while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
-		struct job *job = jobs;
+	while ((job = next_ended(&status)) != NULL) {
 		char text[32];
 
-		while (job != NULL && job->pid != pid)
-			job = job->next;
-		if (job == NULL)
-			continue;
 		snprintf(text, sizeof(text), "%d %d", WIFEXITED(status) ? WEXITSTATUS(status) : 0,
 			 WIFSIGNALED(status) ? WTERMSIG(status) : 0);
 		say("exit", job->token, text);
@@ -418,6 +477,7 @@ int command_broker(int argc, char **argv)
 		return 2;
 	}
 	daemon_pid = getppid();
+	broker_pid = getpid();
 	/* The end of the daemon ends us, nothing else: signals to its group or its unit are for it to act on. */
 	signal(SIGINT, SIG_IGN);
 	signal(SIGTERM, SIG_IGN);

@@ -5,7 +5,7 @@ import { REMOTE_DRIVERS } from '@incus/api/storage/storage-pool.js';
 import { atOnce } from '@incus/base/at-once.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { run } from '@incus/drivers/host/programs/process.js';
+import { run, TRANSFER } from '@incus/drivers/host/programs/process.js';
 import type { PoolSpec, SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { snapshotPath, volumePath } from '@incus/drivers/storage/layout/volume-layout.js';
@@ -130,7 +130,7 @@ const LANES = Math.max(2, availableParallelism());
 
 /** @returns The files that could not be changed, with the reasons; undefined: there are none. */
 async function runShift(sidecar: string, args: readonly string[]): Promise<string | undefined> {
-  const { exitCode, stderr } = await run([sidecar, 'shift', ...args], { timeoutMs: 3_600_000 });
+  const { exitCode, stderr } = await run([sidecar, 'shift', ...args], TRANSFER);
   if (exitCode === 0) return undefined;
   return stderr.trim().replaceAll('\n', '; ') || `"incus-sidecar shift ${args.join(' ')}" ended with status ${exitCode}`;
 }

@@ -39,5 +39,5 @@ export async function cleanMappedPages(directory: string, signal: AbortSignal): 
 export async function markChangedFiles(directory: string, since: Date, signal: AbortSignal): Promise<void> {
   const touch = ['-execdir', 'touch', '--no-dereference', '--no-create', '-a', '--', '{}', '+'];
   // find refuses a PATH with a relative directory.
-  await runOk([...changedSince(directory, since), ...touch], { env: { PATH: '/usr/bin:/bin' }, signal, timeoutMs: WALK_MS_MAX });
+  await runOk([...changedSince(directory, since), ...touch], { env: { PATH: '/usr/bin:/bin' }, signal, stallMs: WALK_MS_MAX });
 }

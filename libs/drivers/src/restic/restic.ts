@@ -123,7 +123,8 @@ export class Restic {
       const flags = [...(await this.connectionFlags(folder)), ...this.limitFlags(options.limits)];
       const { prefix = [], end } = (await options.prepare?.(folder)) ?? {};
       try {
-        await this.execute([...prefix, this.host.program.path, ...flags, ...args], folder, options);
+        const [program, ...words] = [...prefix, this.host.program.path];
+        await this.execute([program, ...words, ...flags, ...args], folder, options);
       } finally {
         await end?.();
       }
@@ -132,7 +133,7 @@ export class Restic {
     }
   }
 
-  private async execute(argv: readonly string[], folder: string, options: ResticRun): Promise<void> {
+  private async execute(argv: readonly [string, ...string[]], folder: string, options: ResticRun): Promise<void> {
     const { host, access } = this;
     const env = {
       ...host.env,
@@ -141,7 +142,7 @@ export class Restic {
       ...{ RESTIC_CACHE_DIR: host.cache, RESTIC_PROGRESS_FPS: '2', TMPDIR: folder, LC_ALL: 'C.UTF-8' },
       ...options.env,
     };
-    const program = await start(['setpriv', '--pdeathsig', 'TERM', ...argv], { env, cwd: folder });
+    const program = await start(argv, { env, cwd: folder });
     program.stdin.end();
     let stopped: { readonly reason: unknown } | undefined;
     let killer: NodeJS.Timeout | undefined;

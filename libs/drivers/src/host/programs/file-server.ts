@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { startControlled } from './process.js';
+import { startControlled, SESSION } from './process.js';
 
 /** What a file server shows as its root directory; nothing leads out of it. */
 export type ServedTree = {
@@ -25,14 +25,10 @@ export interface FileServer {
 /** @param sidecar Path of the native helper. */
 export async function startFileServer(sidecar: string, tree: ServedTree): Promise<FileServer> {
   const { pid = 0, startTicks = '0' } = tree.seenBy ?? {};
-  const server = await startControlled([
-    sidecar,
-    'files',
-    String(pid),
-    startTicks,
-    tree.path,
-    ...(tree.restriction === undefined ? [] : [tree.restriction]),
-  ]);
+  const server = await startControlled(
+    [sidecar, 'files', String(pid), startTicks, tree.path, ...(tree.restriction === undefined ? [] : [tree.restriction])],
+    SESSION,
+  );
   server.stdin.end();
   server.stdout.resume();
   let complaint = '';

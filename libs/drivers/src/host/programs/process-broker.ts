@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { notStarted } from './missing-program.js';
+import { killGroup } from './process-group.js';
 
 /** Descriptors a program started by the broker may have connected; the others are /dev/null. */
 export type StreamNumber = 0 | 1 | 2 | 3;
@@ -27,6 +28,8 @@ export interface BrokerOrder {
   readonly inputPath?: string | undefined;
   /** Without the rights of root, and with no way to get any. */
   readonly asNobody?: boolean | undefined;
+  /** It is not killed when this process or the broker ends. */
+  readonly mustFinish?: boolean | undefined;
 }
 
 interface Job {
@@ -40,6 +43,7 @@ const ORDER_START = 1;
 const ORDER_SIGNAL = 2;
 /** Beside the bits of the streams. */
 const AS_NOBODY = 1 << 8;
+const MUST_FINISH = 1 << 9;
 
 /** Longest order the broker takes, in bytes; the kernel's limit on arguments and environment is lower. */
 const ORDER_BYTES_MAX = 4 * 1024 * 1024;
@@ -54,8 +58,8 @@ function numbers(...values: readonly number[]): Buffer {
  * Starts programs through `incus-sidecar broker`. Forking this process instead would stop it for 7 ms per 100 MB of its
  * memory; the broker is small.
  *
- * 1. The broker ends with this process; what it started goes on.
- * 2. When it is lost, what it started is no longer waited for: `exited` rejects. The caller falls back to forking.
+ * 1. The broker ends with this process, and first ends the programs that it started.
+ * 2. When it is lost, its programs are killed, and `exited` rejects. The caller falls back to forking.
  */
 export class ProcessBroker {
   private readonly jobs = new Map<number, Job>();
@@ -78,7 +82,8 @@ export class ProcessBroker {
    * @param lost Called when it ends without having been closed.
    */
   static async open(sidecarPath: string, socketPath: string, lost: () => void): Promise<ProcessBroker> {
-    const child = spawn(sidecarPath, ['broker', socketPath], { stdio: ['ignore', 'ignore', 'pipe', 'pipe'], env: {} });
+    // In a group of its own, so that it survives a SIGKILL to the group of this process.
+    const child = spawn(sidecarPath, ['broker', socketPath], { stdio: ['ignore', 'ignore', 'pipe', 'pipe'], env: {}, detached: true });
     let complaint = '';
     child.stderr?.on('data', (chunk: Buffer) => (complaint = (complaint + chunk.toString('utf8')).slice(-1000)));
     const orders = child.stdio[3];
@@ -110,7 +115,7 @@ export class ProcessBroker {
   }
 
   /** Resolves when the program runs. @throws Fault `internal` when it cannot. */
-  start({ argv, env, cwd, streams, inputPath, asNobody }: BrokerOrder): Promise<BrokeredProcess> {
+  start({ argv, env, cwd, streams, inputPath, asNobody, mustFinish }: BrokerOrder): Promise<BrokeredProcess> {
     const token = (this.lastToken = (this.lastToken + 1) >>> 0);
     const variables = Object.entries(env).flatMap(([key, value]) => (value === undefined ? [] : [`${key}=${value}`]));
     const texts = [cwd ?? '', inputPath ?? '', ...argv, ...variables];
@@ -118,22 +123,30 @@ export class ProcessBroker {
     return new Promise((resolve, reject) => {
       const refuse = (why: string): void => reject(new Fault('internal', `Failed to run ${program}: ${why}`, { argv }));
       if (texts.some((text) => text.includes('\0'))) return refuse('an argument contains a NUL byte');
-      const mask = streams.reduce<number>((bits, stream) => bits | (1 << stream), asNobody === true ? AS_NOBODY : 0);
+      const flags = (asNobody === true ? AS_NOBODY : 0) | (mustFinish === true ? MUST_FINISH : 0);
+      const mask = streams.reduce<number>((bits, stream) => bits | (1 << stream), flags);
       const head = numbers(token, ORDER_START, mask, argv.length, variables.length);
       const order = Buffer.concat([head, Buffer.from(`${texts.join('\0')}\0`, 'utf8')]);
       if (order.length > ORDER_BYTES_MAX) return refuse('argument list too long');
       const sockets = new Map<StreamNumber, Socket>();
       for (const stream of streams) sockets.set(stream, this.connect(token, stream));
       const exited = new Promise<number>((settle, fail) => {
+        let leader: number | undefined;
         this.orders.ref();
         this.jobs.set(token, {
-          started: (pid) => resolve({ pid, streams: sockets, exited, kill: (signal) => this.send(numbers(token, ORDER_SIGNAL, signal)) }),
+          started: (pid) => {
+            leader = pid;
+            resolve({ pid, streams: sockets, exited, kill: (signal) => this.send(numbers(token, ORDER_SIGNAL, signal)) });
+          },
           failed: (error) => {
             for (const socket of sockets.values()) socket.destroy();
             reject(notStarted(argv, error, cwd, inputPath));
           },
           exited: settle,
-          lost: fail,
+          lost: (error) => {
+            if (leader !== undefined && mustFinish !== true) killGroup(leader);
+            fail(error);
+          },
         });
       });
       // Looked at by whoever waits; lost before anyone does, it must not count as unhandled.

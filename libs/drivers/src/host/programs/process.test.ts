@@ -1,13 +1,15 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { testIf } from '../../../../../test/fixtures/skip.js';
+import { until } from '../../../../../test/fixtures/until.js';
+import { inspectProcess } from '../kernel/detached.js';
 import { closeProcessBroker, openProcessBroker, run, runOk, start, startControlled, startReader } from './process.js';
 
-const ROOT = join(import.meta.dirname, '../../../..');
+const ROOT = join(import.meta.dirname, '../../../../..');
 
 /** The broker needs the native helper; without a compiler only the plain way is tested. */
 const built = ((): boolean => {
@@ -18,6 +20,14 @@ const built = ((): boolean => {
     return false;
   }
 })();
+
+const ended = (pid: number): Promise<unknown> => until(() => inspectProcess(pid) === undefined, 30_000, `the end of process ${pid}`);
+
+/** The PID that a script has written to a file. */
+async function pidIn(file: string): Promise<number> {
+  await until(() => existsSync(file) && readFileSync(file, 'utf8').endsWith('\n'), 30_000, file);
+  return Number(readFileSync(file, 'utf8'));
+}
 
 const ways: { way: string; brokered: boolean }[] = [
   { way: 'forked', brokered: false },
@@ -78,6 +88,61 @@ describe.each(ways)('programs, $way', ({ brokered }) => {
     const running = run(['sleep', '1000'], { signal: abort.signal });
     abort.abort();
     await expect(running).rejects.toThrow('sleep was cancelled');
+  });
+
+  test('the children of a program end with it', async () => {
+    await ended(Number((await run(['sh', '-c', 'sleep 1000 & echo $!'])).stdout));
+  });
+
+  test('an abort kills the children too, and does not wait for a process that has left the group with the output', async () => {
+    const [abort, child, escaped] = [new AbortController(), join(dir, 'child'), join(dir, 'escaped')];
+    const script = `sleep 1000 & echo $! >${child}; setsid sh -c 'echo $$ >${escaped}; exec sleep 1000' & wait`;
+    const running = run(['sh', '-c', script], { signal: abort.signal });
+    const pids = [await pidIn(child), await pidIn(escaped)] as const;
+    try {
+      abort.abort();
+      await expect(running).rejects.toThrow('sh was cancelled');
+      await ended(pids[0]);
+    } finally {
+      process.kill(pids[1], 'SIGKILL');
+    }
+  });
+
+  test('a program that makes no progress is killed, and one whose child works is not', async () => {
+    const busy = await start(['sh', '-c', 'yes; exit 3'], { stallMs: 400 });
+    const reading = setInterval(() => void busy.stdout.read(), 5);
+    busy.stderr.resume();
+    try {
+      await expect(run(['sleep', '1000'], { stallMs: 400 })).rejects.toThrow('sleep made no progress for 0.4 s');
+      await expect((await start(['cat'], { stallMs: 400 })).exited).rejects.toThrow('cat made no progress');
+      expect(inspectProcess(busy.pid)).toBeDefined();
+    } finally {
+      clearInterval(reading);
+    }
+    await expect(busy.exited).rejects.toThrow('sh made no progress');
+  });
+
+  test('when the daemon is killed with its group, programs and their children end, except those that must finish', async () => {
+    const broker = JSON.stringify([join(ROOT, '.build/native/incus-sidecar'), join(dir, 'killed.socket')]);
+    const script = `(await import('node:module')).register('file://${ROOT}/tools/test/jest/module-hooks.mjs');
+      const { openProcessBroker, run } = await import('${import.meta.dirname}/process.ts');
+      if (${brokered}) await openProcessBroker(...${broker});
+      await Promise.all([
+        run(['sh', '-c', 'echo $$ >finishing; exec sleep 1000'], { mustFinish: true }),
+        run(['sh', '-c', 'sleep 1000 & echo $! >grandchild; wait']),
+        run(['sh', '-c', 'trap "" TERM; sleep 1000 & echo $! >stubborn; wait']),
+        new Promise(setImmediate).then(() => run(['sh', '-c', 'echo $$ >last'])),
+      ]);`;
+    const daemon = spawn(process.execPath, ['--input-type=module', '-e', script], { cwd: dir, stdio: 'ignore', detached: true });
+    const [finishing = 0, ...others] = await Promise.all(
+      ['finishing', 'grandchild', 'stubborn', 'last'].map((name) => pidIn(join(dir, name))),
+    ).finally(() => process.kill(-Number(daemon.pid), 'SIGKILL'));
+    try {
+      await Promise.all(others.map(ended));
+      expect(inspectProcess(finishing)).toBeDefined();
+    } finally {
+      process.kill(finishing, 'SIGKILL');
+    }
   });
 
   test('more output than is kept is read all the same', async () => {
@@ -148,7 +213,7 @@ testIf(built, 'needs the native helper')('a broker that is killed is replaced; u
     const orphan = await start(['sleep', '1000']);
     process.kill(broker, 'SIGKILL');
     await expect(orphan.exited).rejects.toThrow('The process broker ended');
-    process.kill(orphan.pid, 'SIGKILL');
+    await ended(orphan.pid);
     expect(await parent()).toBe(process.pid);
     const deadline = Date.now() + 10_000;
     while ((await parent()) === process.pid && Date.now() < deadline);

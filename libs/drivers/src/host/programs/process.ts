@@ -1,10 +1,16 @@
+/**
+ * Starts programs. Each leads a process group and has a deadline. The whole group ends with the program, at its deadline, when its caller
+ * aborts, and with this process. `startDetached` is for programs that outlive the daemon (decision 59).
+ */
 import { spawn, type SpawnOptions } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
+import { GroupGuard } from './group-guard.js';
 import { notStarted } from './missing-program.js';
 import { type BrokerOrder, ProcessBroker, type StreamNumber } from './process-broker.js';
+import { killGroup, watchProgress } from './process-group.js';
 
 /** What a finished command left. `exitCode` is 128+N when signal N ended it, as shells report it. */
 export interface ProcessResult {
@@ -17,12 +23,24 @@ export interface ProcessOptions {
   readonly input?: string | Uint8Array;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
-  /** Kills the command after this many milliseconds. Default 60,000: a hung tool must not hang an operation. */
+  /** Kills the command after this many milliseconds. Default 60,000, or none with `stallMs`. */
   readonly timeoutMs?: number;
+  /** For work that grows with the data: kills the command only when it has not read, written or computed for this long. */
+  readonly stallMs?: number;
+  /** For a short change that does damage if it is interrupted: the command is not killed when the daemon ends. */
+  readonly mustFinish?: boolean;
   readonly signal?: AbortSignal;
   /** Keep at most this much of each stream, in bytes. The rest is read and dropped. Default 1 MiB. */
   readonly outputBytesMax?: number;
 }
+
+/** For a program with streams. Without `stallMs`, it has {@link TRANSFER}. */
+export type StreamOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'stallMs'>;
+
+/** The deadline of transfers. The other side may read a whole disk before it sends anything. */
+export const TRANSFER = { stallMs: 6 * 3600_000 } as const;
+/** No deadline, for a program that may rightly wait for ever: a user's session, or a server. */
+export const SESSION = { stallMs: Number.POSITIVE_INFINITY } as const;
 
 /** Pause before a broker that was lost is replaced, in milliseconds; until then programs are forked from here. */
 const BROKER_PAUSE_MS = 1_000;
@@ -30,6 +48,7 @@ const BROKER_PAUSE_MS = 1_000;
 /** One for the whole process, as forking is: everybody who starts programs gains, nobody has to know. */
 let broker: ProcessBroker | undefined;
 let brokerWanted = false;
+const guard = new GroupGuard();
 
 /** User and group without any rights, on every Linux. */
 export const NOBODY = 65_534;
@@ -49,9 +68,10 @@ export async function openProcessBroker(sidecarPath: string, socketPath: string)
   const opened = await ProcessBroker.open(sidecarPath, socketPath, reopen);
   if (brokerWanted) broker = opened;
   else opened.close();
+  guard.rest();
 }
 
-/** Programs that run go on, but are no longer waited for. */
+/** Ends the programs that the broker has started. */
 export function closeProcessBroker(): void {
   brokerWanted = false;
   broker?.close();
@@ -64,10 +84,11 @@ interface Launched {
   readonly stream: (number: StreamNumber) => Duplex;
   /** Exit status, 128+N for signal N; does not wait for the streams. */
   readonly exited: Promise<number>;
+  /** SIGKILL goes to the whole group, other signals to the program alone. */
   readonly kill: (signal: number) => void;
 }
 
-type LaunchOptions = Pick<ProcessOptions, 'env' | 'cwd'> & Pick<BrokerOrder, 'inputPath' | 'asNobody'>;
+type LaunchOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'mustFinish'> & Pick<BrokerOrder, 'inputPath' | 'asNobody'>;
 
 async function launch(argv: readonly [string, ...string[]], options: LaunchOptions, streams: readonly StreamNumber[]): Promise<Launched> {
   const env = options.env ?? process.env;
@@ -84,7 +105,7 @@ function present<T>(value: T | null | undefined): T {
 /** The same without the broker. */
 async function fork(
   argv: readonly [string, ...string[]],
-  { env, cwd, inputPath, asNobody }: Omit<BrokerOrder, 'argv' | 'streams'>,
+  { env, cwd, inputPath, asNobody, mustFinish }: Omit<BrokerOrder, 'argv' | 'streams'>,
   streams: readonly StreamNumber[],
 ): Promise<Launched> {
   const input = inputPath === undefined ? undefined : openSync(inputPath, 'r');
@@ -92,17 +113,23 @@ async function fork(
     const last = Math.max(2, ...streams);
     const stdio = Array.from({ length: last + 1 }, (_, number) => (streams.includes(number as StreamNumber) ? 'pipe' : 'ignore'));
     const identity = asNobody === true ? { uid: NOBODY, gid: NOBODY } : {};
-    return await spawned(argv, { stdio: [input ?? present(stdio[0]), ...stdio.slice(1)], env, cwd, ...identity });
+    return await spawned(argv, { stdio: [input ?? present(stdio[0]), ...stdio.slice(1)], env, cwd, ...identity }, mustFinish === true);
   } finally {
     // At once: whoever waits for the program has to listen before it can have ended.
     if (input !== undefined) closeSync(input);
   }
 }
 
-function spawned(argv: readonly [string, ...string[]], options: SpawnOptions): Promise<Launched> {
+function spawned(argv: readonly [string, ...string[]], options: SpawnOptions, mustFinish: boolean): Promise<Launched> {
   const [program, ...args] = argv;
   return new Promise((resolve, reject) => {
-    const child = spawn(program, args, options);
+    const child = spawn(program, args, { ...options, detached: true });
+    const { pid } = child;
+    if (pid !== undefined && !mustFinish) guard.add(pid);
+    child.once('exit', () => {
+      killGroup(present(pid));
+      guard.remove(present(pid));
+    });
     const exited = new Promise<number>((settle) => {
       child.once('exit', (code, signalName) => settle(code ?? 128 + (signalName === null ? 0 : constants.signals[signalName])));
     });
@@ -110,7 +137,8 @@ function spawned(argv: readonly [string, ...string[]], options: SpawnOptions): P
     child.once('spawn', () => {
       // All of them are sockets, whatever the types say about who reads and who writes.
       const stream = (number: StreamNumber): Duplex => present(child.stdio[number]) as Duplex;
-      resolve({ pid: present(child.pid), stream, exited, kill: (signal) => void child.kill(signal) });
+      // The end of the program kills the rest of its group.
+      resolve({ pid: present(pid), stream, exited, kill: (signal) => void child.kill(signal) });
     });
   });
 }
@@ -124,6 +152,30 @@ function drained(stream: Readable): Promise<void> {
     stream.once('end', resolve);
     stream.once('close', resolve);
   });
+}
+
+/** Kills a program, and stops waiting for its output: a process that has left the group may keep the streams open. */
+function abandon(child: Launched): void {
+  child.kill(constants.signals.SIGKILL);
+  for (const number of [1, 2] as const) child.stream(number).destroy();
+}
+
+/** @returns A function that throws if the program was killed because it made no progress */
+function killOnStall(child: Launched, argv: readonly [string, ...string[]], stallMs: number): () => void {
+  let hasStalled = false;
+  if (Number.isFinite(stallMs)) {
+    const stopWatching = watchProgress(child.pid, stallMs, () => {
+      hasStalled = true;
+      abandon(child);
+    });
+    child.exited.then(stopWatching, stopWatching);
+  }
+  return () => {
+    if (hasStalled)
+      throw new Fault('internal', `${argv[0]} made no progress for ${stallMs / 1000} s and was killed. Check the storage and the network`, {
+        argv,
+      });
+  };
 }
 
 function collect(stream: Readable, bytesMax: number): () => string {
@@ -147,16 +199,20 @@ export async function run(argv: readonly [string, ...string[]], options: Process
   const bytesMax = options.outputBytesMax ?? 1024 * 1024;
   const [stdout, stderr] = ([1, 2] as const).map((number) => collect(child.stream(number), bytesMax));
   let timedOut = false;
-  const timer = setTimeout(() => {
+  const abort = (): void => abandon(child);
+  const { stallMs, timeoutMs = stallMs === undefined ? 60_000 : undefined } = options;
+  const throwIfStalled = killOnStall(child, argv, stallMs ?? Number.POSITIVE_INFINITY);
+  const timeOut = (): void => {
     timedOut = true;
-    child.kill(constants.signals.SIGKILL);
-  }, options.timeoutMs ?? 60_000);
-  const abort = (): void => child.kill(constants.signals.SIGKILL);
+    abort();
+  };
+  const timer = timeoutMs === undefined ? undefined : setTimeout(timeOut, timeoutMs);
   if (options.signal?.aborted) abort();
   options.signal?.addEventListener('abort', abort, { once: true });
   try {
     if (hasInput) give(child.stream(0), options.input ?? '');
     const [exitCode] = await Promise.all([child.exited, drained(child.stream(1)), drained(child.stream(2))]);
+    throwIfStalled();
     if (timedOut) throw new Fault('internal', `${argv[0]} did not finish in time`, { argv });
     if (options.signal?.aborted) throw new Fault('internal', `${argv[0]} was cancelled`, { argv });
     return { exitCode, stdout: stdout?.() ?? '', stderr: stderr?.() ?? '' };
@@ -189,17 +245,15 @@ export interface RunningProcess {
   readonly stdin: Writable;
   readonly stdout: Readable;
   readonly stderr: Readable;
-  /** Exit status, once the streams have ended too. */
+  /** Exit status, once the streams have ended too. Rejects if the program was killed because it made no progress. */
   readonly exited: Promise<number>;
+  /** SIGKILL goes to the whole group, other signals to the program alone. */
   kill(signal: NodeJS.Signals | number): void;
 }
 
-export async function start(
-  argv: readonly [string, ...string[]],
-  options: Pick<ProcessOptions, 'env' | 'cwd'> = {},
-): Promise<RunningProcess> {
+export async function start(argv: readonly [string, ...string[]], options: StreamOptions = {}): Promise<RunningProcess> {
   const child = await launch(argv, options, [0, 1, 2]);
-  return { ...running(child), ...streamsOf(child) };
+  return { ...running(child, argv, options), ...streamsOf(child) };
 }
 
 /**
@@ -215,12 +269,22 @@ export async function startReader(
   const child = await launch(argv, { ...options, env, inputPath, asNobody: process.getuid?.() === 0 }, [1, 2]);
   // Node drops what nobody has read yet when a program it forked ends; for a listener of this kind it is kept.
   child.stream(1).on('readable', () => undefined);
-  return running(child);
+  return running(child, argv, {});
 }
 
-function running(child: Launched): Omit<RunningProcess, 'stdin'> {
+/** @param awaited The streams whose ends `exited` waits for. */
+function running(
+  child: Launched,
+  argv: readonly [string, ...string[]],
+  { stallMs = TRANSFER.stallMs }: StreamOptions,
+  awaited: readonly StreamNumber[] = [1, 2],
+): Omit<RunningProcess, 'stdin'> {
   const [stdout, stderr] = [child.stream(1), child.stream(2)];
-  const exited = Promise.all([child.exited, drained(stdout), drained(stderr)]).then(([code]) => code);
+  const throwIfStalled = killOnStall(child, argv, stallMs);
+  const exited = Promise.all([child.exited, ...awaited.map((number) => drained(child.stream(number)))]).then(([code]) => {
+    throwIfStalled();
+    return code;
+  });
   exited.catch(() => undefined);
   return { pid: child.pid, stdout, stderr, exited, kill: (signal) => child.kill(signalNumber(signal)) };
 }
@@ -244,10 +308,10 @@ export interface ControlledProcess extends RunningProcess {
  */
 export async function startControlled(
   argv: readonly [string, ...string[]],
-  env: Readonly<Record<string, string>> = {},
+  { env = {}, ...options }: Omit<StreamOptions, 'cwd'> = {},
 ): Promise<ControlledProcess> {
   const child = await launch(argv, { env }, [0, 1, 2, 3]);
   const control = child.stream(3);
   control.on('error', () => undefined);
-  return { pid: child.pid, ...streamsOf(child), control, exited: child.exited, kill: (signal) => child.kill(signalNumber(signal)) };
+  return { ...running(child, argv, options, []), ...streamsOf(child), control };
 }

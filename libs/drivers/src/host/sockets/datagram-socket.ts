@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import { Fault } from '@incus/base/fault.js';
-import { start } from '../programs/process.js';
+import { start, SESSION } from '../programs/process.js';
 
 /**
  * Receives datagrams on a unix socket at `path`, each as one line of text of up to 64 KiB.
@@ -9,7 +9,7 @@ import { start } from '../programs/process.js';
  * @throws Fault `internal` when the socket cannot be made.
  */
 export async function openDatagramSocket(sidecarPath: string, path: string, hear: (line: string) => void): Promise<() => Promise<void>> {
-  const receiver = await start([sidecarPath, 'datagrams', path], { env: {} });
+  const receiver = await start([sidecarPath, 'datagrams', path], { ...SESSION, env: {} });
   let complaint = '';
   receiver.stderr.on('data', (text: Buffer) => (complaint += text.toString()));
   const lines = createInterface({ input: receiver.stdout });

@@ -74,8 +74,7 @@ export async function qemuImg(
   const { cwd, fileBytesMax, signal } = options;
   signal?.throwIfAborted();
   const limits = ['--core=0', `--data=${MEMORY_BYTES_MAX}`, ...(fileBytesMax === undefined ? [] : [`--fsize=${fileBytesMax}`])];
-  // It must not write on after the daemon was killed: the next start removes its target.
-  const argv = ['setpriv', '--pdeathsig=KILL', 'prlimit', ...limits, 'qemu-img', ...args] as const;
+  const argv = ['prlimit', ...limits, 'qemu-img', ...args] as const;
   if (input !== undefined) await letNobodyRead(input);
   const program = input === undefined ? await start(argv) : await startReader(argv, input, cwd === undefined ? {} : { cwd });
   const { status, said } = await follow(program, options);

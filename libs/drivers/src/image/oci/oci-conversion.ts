@@ -3,7 +3,7 @@ import { join, posix } from 'node:path';
 import { type OciReference, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { formatByteSize } from '@incus/api/values/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { run, runOk } from '../../host/programs/process.js';
+import { run, runOk, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
 import { RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { packSplitImage } from '../packing/image-pack.js';
 import type { ReceivedImage } from '../packing/image-upload.js';
@@ -34,7 +34,6 @@ export interface PullRequest {
   readonly signal: AbortSignal;
 }
 
-const UNPACK_MS = 2 * 3600_000;
 /** The lookup of the image's user reads its /etc/passwd, which may be a pipe. */
 const CONFIGURE_MS = 30_000;
 
@@ -85,15 +84,15 @@ async function unpack({ sidecarPath, signal }: PullRequest, work: string, layout
     signal,
   );
   const rootfs = join(volume, 'rootfs');
-  const umoci = async (timeoutMs: number, command: string, ...words: readonly string[]): Promise<void> => {
+  const umoci = async (deadline: ProcessOptions, command: string, ...words: readonly string[]): Promise<void> => {
     const argv = [sidecarPath, 'enclose', work, 'umoci', 'raw', command, `--image=${layout}:${LAYOUT_TAG}`, ...words] as const;
-    const { exitCode, stderr } = await run(argv, { timeoutMs, signal, env: { PATH: process.env['PATH'] ?? '' } });
+    const { exitCode, stderr } = await run(argv, { ...deadline, signal, env: { PATH: process.env['PATH'] ?? '' } });
     if (exitCode !== 0)
       throw invalid(`Failed to unpack the image: ${toolComplaint(stderr).replaceAll(work, '') || `exit status ${exitCode}`}`);
   };
-  await umoci(UNPACK_MS, 'unpack', '--keep-dirlinks', rootfs);
-  await runOk([sidecarPath, 'nodes', rootfs], { timeoutMs: UNPACK_MS, signal });
-  await umoci(CONFIGURE_MS, 'runtime-config', `--rootfs=${rootfs}`, join(volume, RUNTIME_CONFIG));
+  await umoci(TRANSFER, 'unpack', '--keep-dirlinks', rootfs);
+  await runOk([sidecarPath, 'nodes', rootfs], { ...TRANSFER, signal });
+  await umoci({ timeoutMs: CONFIGURE_MS }, 'runtime-config', `--rootfs=${rootfs}`, join(volume, RUNTIME_CONFIG));
 }
 
 /** Adds the health check, and removes the tmpfs that umoci gives each VOLUME: a stock server would mount them, and lose their data. */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { authFileOf, type OciReference, type Registry, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
-import { run } from '../../host/programs/process.js';
+import { run, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
 import { digestOf } from './oci-manifest.js';
 
 export interface RegistryAccess {
@@ -27,8 +27,7 @@ export interface CopyOptions {
 /** The tag of the image in a layout on disk. */
 export const LAYOUT_TAG = 'image';
 
-const INSPECT_MS = 60_000;
-const COPY_MS = 6 * 3600_000;
+const INSPECTION = { timeoutMs: 60_000 };
 const SILENCE_MS = 120_000;
 const LOOK_MS = 250;
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024;
@@ -43,7 +42,7 @@ export class Skopeo {
 
   /** A manifest or an index, as the registry has it. @throws Fault `not-found`, `unavailable`; `invalid` for a wrong digest */
   async manifest(image: OciReference, signal: AbortSignal): Promise<string> {
-    const manifest = await this.call(image, (source, flags) => ['inspect', '--raw', ...flags(''), source], INSPECT_MS, signal);
+    const manifest = await this.call(image, (source, flags) => ['inspect', '--raw', ...flags(''), source], INSPECTION, signal);
     if (image.version.startsWith('@') && `@${digestOf(manifest)}` !== image.version)
       throw invalid(`The manifest does not match its digest ${image.version.slice(1)}`);
     return manifest;
@@ -51,7 +50,7 @@ export class Skopeo {
 
   /** In the registry's own format: a copy loses the fields that only Docker's has. */
   configuration(image: OciReference, signal: AbortSignal): Promise<string> {
-    return this.call(image, (source, flags) => ['inspect', '--raw', '--config', ...flags(''), source], INSPECT_MS, signal);
+    return this.call(image, (source, flags) => ['inspect', '--raw', '--config', ...flags(''), source], INSPECTION, signal);
   }
 
   /** Downloads an image into a new OCI layout. skopeo checks the digest of every part. */
@@ -72,7 +71,7 @@ export class Skopeo {
       await this.call(
         image,
         (source, flags) => ['copy', ...options, ...flags('src-'), source, target],
-        COPY_MS,
+        TRANSFER,
         AbortSignal.any([signal, guard.signal]),
       );
     } catch (error) {
@@ -85,7 +84,7 @@ export class Skopeo {
   private async call(
     image: OciReference,
     words: (source: string, flags: (side: string) => string[]) => string[],
-    timeoutMs: number,
+    deadline: ProcessOptions,
     signal: AbortSignal,
   ): Promise<string> {
     const { registry, certificate, scratch } = this.access;
@@ -101,7 +100,7 @@ export class Skopeo {
         `--${side}cert-dir=${certificates}`,
       ];
       const argv = words(`docker://${image.repository}${image.version}`, flags);
-      const options = { env: this.environment(folder), timeoutMs, signal, outputBytesMax: DOCUMENT_BYTES_MAX };
+      const options = { env: this.environment(folder), ...deadline, signal, outputBytesMax: DOCUMENT_BYTES_MAX };
       const { exitCode, stdout, stderr } = await run(['skopeo', '--insecure-policy', `--tmpdir=${folder}`, ...argv], options);
       if (exitCode !== 0) throw this.failure(stderr, exitCode);
       return stdout;

@@ -2,7 +2,7 @@ import { type FileHandle, lstat, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
-import { run } from '../../host/programs/process.js';
+import { run, TRANSFER } from '../../host/programs/process.js';
 import { writingOnlyIn } from '../../storage/transport/enclosure.js';
 import { idMapText } from '../spec/id-range.js';
 import type { ContainerRoot, Ownership } from '../spec/made-source.js';
@@ -19,7 +19,6 @@ import { entryOf, openCreating, openDirectory, overridden, setOwnership } from '
 const PARTIAL = '.incus-copy.partial';
 const COMPLETE = '.incus-copy.complete';
 const NOT_CONTENT: ReadonlySet<string> = new Set(['lost+found', '.zfs', PARTIAL]);
-const COPY_MS_MAX = 6 * 3600 * 1000;
 
 /** Runs in a mount namespace of its own, where the covered directory takes the place of the root file system. */
 const WITH_COVERED = `sidecar=$1 root=$2 covered=$3 uids=$4 gids=$5; shift 5
@@ -96,6 +95,6 @@ const discard = ({ sidecarPath, volume, path }: InitialCopy, name: string): Prom
   program(writingOnlyIn(sidecarPath, volume, ['rm', '-rf', '--one-file-system', '--', join(volume, path, name)]));
 
 async function program(argv: readonly [string, ...string[]]): Promise<void> {
-  const { exitCode, stderr } = await run(argv, { timeoutMs: COPY_MS_MAX });
+  const { exitCode, stderr } = await run(argv, TRANSFER);
   if (exitCode !== 0) throw new Fault('internal', stderr.trim().slice(-2000) || `${argv[0]} ended with exit status ${exitCode}`);
 }

@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream';
-import { startControlled } from '../../host/programs/process.js';
+import { startControlled, SESSION } from '../../host/programs/process.js';
 import type { ConsoleSession } from '../sessions.js';
 import type { LxcPaths } from './lxc-start.js';
 
@@ -9,7 +9,8 @@ export async function attachConsole(
   size: { readonly width: number; readonly height: number },
 ): Promise<ConsoleSession> {
   const child = await startControlled([paths.sidecarPath, 'console', paths.lxcPath, key, `${size.width}x${size.height}`], {
-    PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin',
+    ...SESSION,
+    env: { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' },
   });
   child.stderr.resume();
   child.control.resume();

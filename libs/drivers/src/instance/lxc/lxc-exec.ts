@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { startControlled, type ControlledProcess } from '../../host/programs/process.js';
+import { startControlled, type ControlledProcess, SESSION } from '../../host/programs/process.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import type { ExecRequest, ExecSession } from '../sessions.js';
 import { personalityName } from './lxc-config.js';
@@ -60,7 +60,7 @@ async function start(place: ExecPlace, request: ExecRequest, loan: SocketLoan | 
       ...[String(variables.length), ...Object.keys(carriers)],
       ...request.command,
     ],
-    carriers,
+    { ...SESSION, env: carriers },
   );
   await awaitRunning(child, terminal !== undefined);
   loan?.watch(child.control);

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { getSystemErrorName } from 'node:util';
 import { libc } from '../../host/libc.js';
-import { start } from '../../host/programs/process.js';
+import { start, SESSION } from '../../host/programs/process.js';
 import { connectionFailed, type PortTarget } from '../port-target.js';
 import type { Helper, RunningContainer } from './running-container.js';
 
@@ -15,6 +15,7 @@ export async function connectInside(
   signal: AbortSignal,
 ): Promise<Socket> {
   const sidecar = await start([sidecarPath, 'connect', String(init.pid), init.startTicks, target.address, String(target.port)], {
+    ...SESSION,
     env: {},
   });
   const abort = (): void => sidecar.kill('SIGKILL');

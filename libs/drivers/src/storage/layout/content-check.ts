@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { run } from '../../host/programs/process.js';
+import { run, TRANSFER } from '../../host/programs/process.js';
 import type { VolumeDisk } from '../../disk/disk-file.js';
 import type { Fill, PoolSpec, RemovedNodes, VolumeRef } from '../contract/specs.js';
 import { checkLayout } from './layout-check.js';
@@ -15,7 +15,6 @@ export type Origin =
   /** An image. It lost its device nodes when it was unpacked, so a launch does not walk it again. */
   | 'image';
 
-const WALK_MS_MAX = 6 * 3600 * 1000;
 const EXAMPLES_MAX = 10;
 
 /**
@@ -54,7 +53,7 @@ export class ContentCheck {
   }
 
   private async removeNodes(path: string): Promise<RemovedNodes & { readonly readOnly: number }> {
-    const { exitCode, stdout, stderr } = await run([this.sidecar, 'nodes', path], { timeoutMs: WALK_MS_MAX });
+    const { exitCode, stdout, stderr } = await run([this.sidecar, 'nodes', path], TRANSFER);
     if (exitCode !== 0) throw new Fault('internal', `Failed to check the volume for device nodes: ${stderr.trim()}`);
     const lines = stdout.trimEnd().split('\n');
     const [count = 0, readOnly = 0] = (lines.pop() ?? '').split(' ').map(Number);

@@ -3,14 +3,24 @@ import { type ProcessOptions, type ProcessResult, run as runProgram, runOk as ru
 
 /**
  * Runs the tools of storage back ends. An import, a listing or a check of some terabytes takes hours, and a tool that is killed half way
- * can do damage. So the time limit only ends a tool that hangs.
+ * can do damage. So the deadline only ends a tool that hangs.
  */
-const LIMITS = { timeoutMs: 24 * 3600 * 1000, outputBytesMax: 500 * 1024 ** 2 };
+const LIMITS = { stallMs: 24 * 3600 * 1000, outputBytesMax: 500 * 1024 ** 2 };
 
 type Argv = readonly [string, ...string[]];
 
-export const run = (argv: Argv, options: ProcessOptions = {}): Promise<ProcessResult> => runProgram(argv, { ...LIMITS, ...options });
-export const runOk = (argv: Argv, options: ProcessOptions = {}): Promise<string> => runProgramOk(argv, { ...LIMITS, ...options });
+/** Killed half way, these leave a device suspended, a file system frozen, or its metadata damaged. */
+const CHANGES_METADATA = /^((lv|vg|pv)[a-z]+|dmsetup|zfs|zpool|btrfs|btrfstune|resize2fs|e2fsck|xfs_[a-z]+|flock)$/;
+
+/** A caller that passes a signal says that the command may be interrupted. */
+const withLimits = ([program]: Argv, options: ProcessOptions): ProcessOptions => ({
+  ...LIMITS,
+  mustFinish: options.signal === undefined && CHANGES_METADATA.test(program),
+  ...options,
+});
+
+export const run = (argv: Argv, options: ProcessOptions = {}): Promise<ProcessResult> => runProgram(argv, withLimits(argv, options));
+export const runOk = (argv: Argv, options: ProcessOptions = {}): Promise<string> => runProgramOk(argv, withLimits(argv, options));
 
 /** @returns undefined when the promise is not settled in time */
 export async function within<T>(limitMs: number, promise: Promise<T>): Promise<T | undefined> {

@@ -73,7 +73,7 @@ export async function sendByRsync(sidecar: string, source: string, channel: Chan
       // The receiver decides where to.
       'localhost:/',
     ]),
-    ENVIRONMENT,
+    { env: ENVIRONMENT },
   );
   program.stdout.resume();
   const status = await converse(program, { from: program.control, to: program.control }, channel, options);

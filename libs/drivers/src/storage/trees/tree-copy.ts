@@ -5,9 +5,6 @@ import { run } from '../programs/programs.js';
 import { copyDisk } from '../../disk/disk-content.js';
 import { diskIn, fileDisk } from '../../disk/disk-file.js';
 
-/** A large image on a slow disk takes minutes; a copy that hangs must still end some day. */
-const COPY_TIME_MS_MAX = 6 * 3600 * 1000;
-
 export interface CopyOptions {
   readonly signal?: AbortSignal;
   /** Runs the copy at a low CPU priority. */
@@ -45,7 +42,7 @@ export class TreeCopier implements Copier {
         ? ['cp', '--archive', '--reflink=auto', '--no-target-directory', '--', source, target]
         : [...this.program, source, target];
     const argv = [...calm, ...command] as [string, ...string[]];
-    const result = await run(argv, { timeoutMs: COPY_TIME_MS_MAX, ...(options.signal === undefined ? {} : { signal: options.signal }) });
+    const result = await run(argv, options.signal === undefined ? {} : { signal: options.signal });
     if (result.exitCode === 0) return;
     const said = result.stderr.trim().slice(-2000);
     if (said.includes('No space left on device')) throw await noSpace(source, said);

@@ -3,11 +3,9 @@ import { lstatSync, renameSync } from 'node:fs';
 import { lstat, mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { run } from '../../host/programs/process.js';
+import { run, TRANSFER } from '../../host/programs/process.js';
 import { removeSmallFolder } from '../../host/files/small-folder.js';
 import { requireNoMounts } from './foreign-objects.js';
-
-const REMOVE_TIME_MS_MAX = 6 * 3600 * 1000;
 
 /**
  * Removes a tree whatever is in it. Files made immutable from inside a container are made removable first.
@@ -15,7 +13,7 @@ const REMOVE_TIME_MS_MAX = 6 * 3600 * 1000;
  */
 export async function removeTree(path: string, signal?: AbortSignal): Promise<void> {
   await requireNoMounts(path);
-  const options = { timeoutMs: REMOVE_TIME_MS_MAX, ...(signal === undefined ? {} : { signal }) };
+  const options = { ...TRANSFER, ...(signal === undefined ? {} : { signal }) };
   const remove = ['rm', '--recursive', '--force', '--one-file-system', '--', path] as const;
   const first = await run([...remove], options);
   if (first.exitCode === 0) return;

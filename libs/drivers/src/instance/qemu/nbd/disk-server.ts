@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { start } from '../../../host/programs/process.js';
+import { start, SESSION } from '../../../host/programs/process.js';
 import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import type { NbdServer } from '../../capabilities/nbd.js';
 
@@ -27,7 +27,7 @@ export async function serveDisk(runDir: string, path: string, isWritable: boolea
 async function serveIn(folder: string, path: string, isWritable: boolean): Promise<NbdServer> {
   // The format is never probed: a guest could write an image header that names a file of the host.
   const options = ['--format=raw', '--persistent', `--socket=/proc/self/cwd/${SOCKET}`, isWritable ? '--discard=unmap' : '--read-only'];
-  const program = await start(['setpriv', '--pdeathsig', 'KILL', 'qemu-nbd', ...options, '--', path], { cwd: folder });
+  const program = await start(['qemu-nbd', ...options, '--', path], { ...SESSION, cwd: folder });
   let stderr = '';
   program.stdout.resume();
   program.stderr.on('data', (chunk: Buffer) => (stderr = `${stderr}${chunk.toString()}`.slice(-STDERR_MAX)));
