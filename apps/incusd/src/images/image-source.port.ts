@@ -37,8 +37,16 @@ export interface ImageSource {
     signal: AbortSignal,
     options?: { readonly isNewest?: boolean },
   ): Promise<SourceImage>;
-  /** Architectures that an image of another server is there for; undefined: nobody can tell before it is here. @throws Fault */
-  architectures(caller: Caller, source: InstanceSource, type: string): Promise<readonly string[] | undefined>;
+  /**
+   * The architectures for which a different server has an image. Undefined: unknown before the download.
+   * @param options With `mustExist`, a registry that refuses or does not answer is an error, unless the image is cached. @throws Fault
+   */
+  architectures(
+    caller: Caller,
+    source: InstanceSource,
+    type: string,
+    options?: { readonly mustExist?: boolean },
+  ): Promise<readonly string[] | undefined>;
   /** Notes the use of an image, for expiry. */
   used(project: string, fingerprint: string): Promise<void>;
   /** Makes the files of the image present on this member, reporting progress on the operation. */

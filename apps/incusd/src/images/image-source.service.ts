@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid, notFound } from '@incus/base/fault.js';
+import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { withSource } from '@incus/api/images/image-updates.js';
@@ -64,8 +64,23 @@ export class ImageSourceService implements ImageSource {
     return this.sourceImage(image, originOf(wanted, image.fingerprint));
   }
 
-  async architectures(caller: Caller, source: InstanceSource, type: string): Promise<readonly string[] | undefined> {
-    return this.servers.at(caller.project, placeOf(source)).architectures(nameOf(source), type, caller.signal);
+  async architectures(
+    caller: Caller,
+    source: InstanceSource,
+    type: string,
+    { mustExist = false } = {},
+  ): Promise<readonly string[] | undefined> {
+    const [place, name] = [placeOf(source), nameOf(source)];
+    const server = this.servers.at(caller.project, place);
+    try {
+      return await server.architectures(name, type, caller.signal);
+    } catch (error) {
+      // A launch takes a cached OCI image without asking the registry. Registries answer "denied" for a misspelt name.
+      if (place.protocol !== 'oci' || !(error instanceof Fault) || error.kind !== 'unavailable') throw error;
+      const wanted = { place, name, type, public: false, autoUpdate: false, forInstance: true };
+      if (mustExist && !(await this.downloads.isCached(caller, wanted))) throw error;
+      return undefined;
+    }
   }
 
   private async sourceImage(record: ImageRecord, origin: ImageOrigin | undefined): Promise<SourceImage> {

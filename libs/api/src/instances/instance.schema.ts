@@ -97,6 +97,7 @@ const instanceRebuildPostFields = {
   source: struct(instanceSourceFields),
   x_update: flag,
   x_keep: texts,
+  x_discard: texts,
 } satisfies Shape<InstanceRebuildPost>;
 
 export const InstancesPostSchema = struct<InstancesPost>(instancesPostFields);

@@ -48,6 +48,8 @@ export interface InstanceRebuildPost {
   x_update?: boolean;
   /** Keys that keep their values, although the former OCI image had the same. */
   x_keep?: string[];
+  /** The `VOLUME` paths of the OCI image whose data an update may delete. It is refused if a different one is on the root disk. */
+  x_discard?: string[];
 }
 
 /** `GET /1.0/instances/{name}`. */

@@ -7,7 +7,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
-import { boolFlag } from '../../cli/flags.js';
+import { boolFlag, listFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
 import { printLine } from '../../output/stdio.js';
@@ -21,10 +21,12 @@ export const rebuild = command({
   long: `Wipe the instance root disk and re-initialize with a new image (or empty volume).
 
 With --force or --update, a running instance gets its old root disk and configuration back if the new image does not start,
-exits at once or does not become healthy. Servers without the extension x_instance_updates cannot do that.`,
+exits at once or does not become healthy. Servers without the extension x_instance_updates cannot do that.
+Such an update is refused if it would delete the data in a VOLUME of an OCI image, unless --discard names its path.`,
   example: `incus rebuild web --update
     Replace the root disk of web by the newest image of its own alias or tag.`,
   flags: {
+    discard: listFlag('Path of a VOLUME of the OCI image whose data the update may delete'),
     empty: boolFlag('Rebuild as an empty instance'),
     force: boolFlag('If an instance is running, stop it and then rebuild it', 'f'),
     update: boolFlag('Rebuild from the newest image of its own source, also while it runs'),
@@ -39,12 +41,13 @@ exits at once or does not become healthy. Servers without the extension x_instan
     const client = await cli.server(target.remote);
     if (target.name.includes('/')) throw new Error(`Instance snapshots cannot be rebuilt: ${target.name}`);
     const { value: current } = await client.get<Instance>(path`/1.0/instances/${target.name}`);
-    if (flags.update) return update(cli, client, target.name);
+    const asUpdate = { x_update: true, x_discard: [...(flags.discard ?? [])] };
+    if (flags.update) return update(cli, client, target.name, asUpdate);
     if (!flags.empty && image === undefined) throw new Error('You need to specify an image name or use --empty');
     const named = image && (await guessImage(cli, client, target.remote, image));
     if (flags.force && named !== undefined && (await client.hasExtension(UPDATES_EXTENSION))) {
       try {
-        return await rebuildFrom(cli, client, { ...target, isUpdate: true }, named, current);
+        return await rebuildFrom(cli, client, { ...target, more: asUpdate }, named, current);
       } catch (error) {
         // During an upgrade, the member of the instance may not know `x_update` yet.
         if (!messageOf(error).endsWith('Instance must be stopped to be rebuilt')) throw error;
@@ -55,18 +58,19 @@ exits at once or does not become healthy. Servers without the extension x_instan
       throw new Error('Instance has startup protection enabled');
     if (restart) await setState(cli, client, target.name, { action: 'stop', timeout: 0, force: true, stateful: false });
     if (named === undefined) await post(cli, client, target.name, { source: { type: 'none', certificate: '', allow_inconsistent: false } });
-    else await rebuildFrom(cli, client, { ...target, isUpdate: false }, named, current);
+    else await rebuildFrom(cli, client, { ...target, more: {} }, named, current);
     if (restart) await setState(cli, client, target.name, { action: 'start', timeout: 0, force: false, stateful: false });
   },
 });
 
 type Named = Readonly<{ remote: string; name: string }>;
+type Extras = Omit<InstanceRebuildPost, 'source'>;
 
-async function update(cli: Cli, client: IncusClient, name: string): Promise<void> {
+async function update(cli: Cli, client: IncusClient, name: string, more: Extras): Promise<void> {
   const [found] = await imageUpdates(client, [name]);
   if (!found?.source || found.status === 'unknown') throw new Error(`Cannot look for an update of ${name}: ${found?.error ?? 'not found'}`);
   if (found.status === 'available')
-    await post(cli, client, name, { source: { type: 'image', mode: 'pull', allow_inconsistent: false, ...found.source }, x_update: true });
+    await post(cli, client, name, { source: { type: 'image', mode: 'pull', allow_inconsistent: false, ...found.source }, ...more });
   if (!cli.quiet)
     printLine(`Instance ${name} ${found.status === 'current' ? 'already has' : 'now has'} the newest image of ${found.source.alias}`);
 }
@@ -74,7 +78,7 @@ async function update(cli: Cli, client: IncusClient, name: string): Promise<void
 async function rebuildFrom(
   cli: Cli,
   client: IncusClient,
-  target: Named & { readonly isUpdate: boolean },
+  target: Named & { readonly more: Extras },
   image: Named,
   current: Instance,
 ): Promise<void> {
@@ -82,7 +86,7 @@ async function rebuildFrom(
   const isIncus = cli.config.remotes.get(image.remote)?.protocol === 'incus';
   if (isIncus && type !== 'virtual-machine' && current.type === 'virtual-machine')
     throw new Error('Asked for a VM but image is of type container');
-  const more = target.isUpdate ? { x_update: true } : {};
+  const { more } = target;
   if (addresses === undefined) await post(cli, client, target.name, { source, ...more });
   else
     await tryAddresses(addresses, 'Failed instance rebuild', (server) =>

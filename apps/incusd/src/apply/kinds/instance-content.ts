@@ -1,11 +1,10 @@
-import { posix } from 'node:path';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { isLiveKey } from '@incus/api/instances/live-keys.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Content, configChanges, isBookkeeping, wantedConfig, withoutEmpty } from '../core/differences.js';
-import { IMAGE_CONFIG_KEY, IMAGE_VOLUMES_KEY, isApplication, parseImageConfig } from '@incus/api/instances/oci-config.js';
+import { IMAGE_CONFIG_KEY, isApplication, parseImageConfig } from '@incus/api/instances/oci-config.js';
 import { devicesOfType } from '../../instances/core/device-selectors.js';
 
 export interface InstanceContent extends Content {
@@ -58,12 +57,3 @@ const mountsOf = ({ expandedDevices }: InstanceRecord): ConfigMap =>
   Object.fromEntries(
     devicesOfType(expandedDevices, 'disk').map(([name, { pool, source, path }]) => [name, JSON.stringify([pool, source, path])]),
   );
-
-/** The paths at which the image of an application container keeps data, and which are on the root disk. */
-export function unkeptPaths(instance: InstanceRecord): string[] {
-  const mounts = devicesOfType(instance.expandedDevices, 'disk').flatMap(([, { source, path = '' }]) =>
-    source ? [`${posix.resolve('/', path)}/`] : [],
-  );
-  const paths = instance.config[IMAGE_VOLUMES_KEY]?.split(':') ?? [];
-  return paths.filter((path) => !mounts.some((mount) => `${path}/`.startsWith(mount)));
-}

@@ -25,25 +25,25 @@ export class InstanceImages {
 
   constructor(@ImageSource private readonly images: ImageSource) {}
 
-  /** @param type Empty: any. @throws Fault */
-  async require(scene: Scene, wanted: ApplyObject, type: string): Promise<KnownImage> {
+  /** @param type Empty: any. @param isUpdate An update may use a stored login, which this lookup lacks. @throws Fault */
+  async require(scene: Scene, wanted: ApplyObject, type: string, isUpdate = false): Promise<KnownImage> {
     const { source, project } = wanted;
     if (source === null) return NO_IMAGE;
     const known = this.known.get(scene) ?? new Map<string, Promise<KnownImage>>();
-    const key = JSON.stringify([project, type, source]);
-    const found = known.get(key) ?? this.lookUp(scene, wanted, source, type);
+    const key = JSON.stringify([project, type, source, isUpdate]);
+    const found = known.get(key) ?? this.lookUp(scene, wanted, source, type, !isUpdate);
     this.known.set(scene, known.set(key, found));
     return found;
   }
 
-  private async lookUp(scene: Scene, wanted: ApplyObject, source: InstanceSource, type: string): Promise<KnownImage> {
+  private async lookUp(scene: Scene, wanted: ApplyObject, source: InstanceSource, type: string, mustExist: boolean): Promise<KnownImage> {
     const { project } = wanted;
     // Images are looked up in the real database, which lacks a project that this plan creates.
     const isNew = scene.isNewProject(project);
     const caller = scene.callerOf({ ...wanted, project: isNew ? DEFAULT_PROJECT : project });
     if (isRemote(source)) {
       scene.read((view) => requireImageServer(view, project, source.server ?? ''));
-      return { image: undefined, architectures: await this.images.architectures(caller, source, type) };
+      return { image: undefined, architectures: await this.images.architectures(caller, source, type, { mustExist }) };
     }
     if (isNew && scene.read((view) => effectiveProject(view, project, 'images')) === project)
       throw invalid(`The new project has no image ${quote(wanted.image)}. Name the image with its remote, or set features.images=false`);

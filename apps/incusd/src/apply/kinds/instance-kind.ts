@@ -18,13 +18,15 @@ import { deleteStorageVolume } from '@incus/db/repositories/storage/storage-volu
 import { demandReferences } from '../../access/referenced-objects.js';
 import { ConfigChecks } from '../../instances/admission/config-checks.js';
 import { rootVolumeOf } from '../../instances/core/root-volume.js';
+import { refuseTakenAddresses } from '../../instances/devices/nic/nic-conflicts.js';
+import { unkeptPaths } from '../../instances/oci/image-volumes.js';
 import { editedInstance, putOf } from '../../instances/update/edited-instance.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { editOf, editStep } from '../core/differences.js';
 import { deleted, type Found, type Kind, type Outcome, requireSame } from '../core/kind.js';
 import { objectUrl } from '../core/object-names.js';
 import type { Scene } from '../core/scene.js';
-import { contentOf, type InstanceContent, restartKeys, unkeptPaths, wantedContent } from './instance-content.js';
+import { contentOf, type InstanceContent, restartKeys, wantedContent } from './instance-content.js';
 import { InstanceImages } from './instance-images.js';
 import { InstanceStates } from './instance-states.js';
 import { startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
@@ -56,8 +58,11 @@ export class InstanceKind implements Kind {
     );
   }
 
-  create(scene: Scene, wanted: ApplyObject): Promise<Outcome> {
-    return this.creation.create(scene, checked(scene, wanted));
+  async create(scene: Scene, given: ApplyObject): Promise<Outcome> {
+    const wanted = checked(scene, given);
+    const outcome = await this.creation.create(scene, wanted);
+    if (wanted.state === 'running') refuseAddressesOfPruned(scene, wanted);
+    return outcome;
   }
 
   private async update(scene: Scene, stored: InstanceRecord, wanted: ApplyObject): Promise<Outcome | undefined> {
@@ -79,6 +84,7 @@ export class InstanceKind implements Kind {
     // Only an instance that is to run is restarted: otherwise the run after an interruption would leave it stopped.
     const restarts = staysUp && (isRebuilt || (wanted.restart && wanted.state === 'running' && later.length > 0));
     if (!isEdited && !isRebuilt && !restarts && runs === willRun) return undefined;
+    if (willRun && !runs) refuseAddressesOfPruned(scene, wanted);
     const isStopped = runs && (!willRun || (restarts && !isRebuilt));
     if (stored.ephemeral && (isStopped || (runs && isRebuilt)))
       throw invalid('It is ephemeral, so the stop that this needs would delete it');
@@ -95,7 +101,7 @@ export class InstanceKind implements Kind {
       steps: [
         ...only(isStopped, stopStep(wanted, stored)),
         ...only(isEdited, editStep(url, before, after)),
-        ...(isRebuilt ? rebuildSteps(wanted) : []),
+        ...(isRebuilt ? rebuildSteps(wanted, [...unkeptPaths(stored), ...unkeptPaths(edited)]) : []),
         ...(willRun && (isStopped || !runs) ? startSteps(wanted) : []),
         ...only(isRebuilt ? willRun && !runs : restarts, trialStep(wanted)),
       ],
@@ -114,7 +120,7 @@ export class InstanceKind implements Kind {
     scene.demand(wanted, 'POST', objectUrl(wanted, 'rebuild'));
     if (isTrue(stored.expandedConfig['security.protection.delete']) && deletesData)
       throw invalid('A different image would replace its root disk, but it has security.protection.delete');
-    await this.images.require(scene, wanted, stored.type);
+    await this.images.require(scene, wanted, stored.type, true);
     for (const path of unkeptPaths(stored))
       scene.note(wanted, `Its image keeps data in ${path}, which is on no volume. The new image replaces it`);
   }
@@ -150,9 +156,22 @@ function checked(scene: Scene, wanted: ApplyObject): ApplyObject {
   return { ...wanted, state: state || (image === '' ? '' : 'running') };
 }
 
-/** The name of the image is recorded last, so that an interrupted rebuild is repeated. */
-function rebuildSteps(wanted: ApplyObject): ApplyStep[] {
-  const body = { source: wanted.source, x_update: true, x_keep: Object.keys(wanted.config) };
+/** A stopped instance keeps its addresses, so one that is deleted later would block the start. @throws Fault `conflict` */
+function refuseAddressesOfPruned(scene: Scene, { project, name }: ApplyName): void {
+  if (scene.pruned.size === 0) return;
+  const isPruned = (other: InstanceRecord): boolean => scene.pruned.get(other.config[APPLY_KEYS.set] ?? '')?.name === other.name;
+  scene.read((view) => {
+    const instance = findInstance(view, project, name);
+    if (instance !== undefined) refuseTakenAddresses(view, instance, isPruned, () => 'start');
+  });
+}
+
+/**
+ * The name of the image is recorded last, so that an interrupted rebuild is repeated.
+ * @param discarded The paths that the plan names, and those whose data stays in a volume that it detaches.
+ */
+function rebuildSteps(wanted: ApplyObject, discarded: readonly string[]): ApplyStep[] {
+  const body = { source: wanted.source, x_update: true, x_keep: Object.keys(wanted.config), x_discard: [...new Set(discarded)] };
   return [
     { type: 'send', method: 'POST', url: objectUrl(wanted, 'rebuild'), body },
     { type: 'edit', url: objectUrl(wanted), config: { [APPLY_KEYS.image]: wanted.image }, fields: {} },

@@ -105,6 +105,11 @@ export class ImageDownloads {
     });
   }
 
+  /** Whether {@link obtain} would take an OCI image without asking its registry. */
+  isCached(actor: Actor, wanted: WantedImage): Promise<boolean> {
+    return this.store.read((view) => this.preferred(view, actor, wanted, '') !== undefined);
+  }
+
   /** Stores the credentials that the registry has just accepted, for later updates. */
   private async withLogin(image: ImageRecord, place: RemotePlace): Promise<ImageRecord> {
     const { origin, project, fingerprint } = image;

@@ -38,15 +38,9 @@ export class OciServer implements RemoteServer {
     };
   }
 
-  /** Undefined while the registry is unreachable: a cached image may still do, and otherwise the download reports it. */
   async architectures(name: string, type: string, signal: AbortSignal): Promise<readonly string[] | undefined> {
-    try {
-      const names = (await this.imagesOf(name, type, signal)).map(({ architecture }) => architecture);
-      return names.length === 0 || names.includes('') ? undefined : [...new Set(names)];
-    } catch (error) {
-      if (error instanceof Fault && error.kind === 'unavailable') return undefined;
-      throw error;
-    }
+    const names = (await this.imagesOf(name, type, signal)).map(({ architecture }) => architecture);
+    return names.length === 0 || names.includes('') ? undefined : [...new Set(names)];
   }
 
   /** The image that {@link find} has returned. */

@@ -9,6 +9,7 @@ import { OperationsService } from '../../operations/operations.service.js';
 import { requireImageDisks } from '../create/image-disks.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { ociImageKeys } from '../oci/image-keys.js';
+import { refuseDataLoss } from '../oci/image-volumes.js';
 import { RebuildPlanner } from './rebuild-planner.js';
 import { RebuildWriter } from './rebuild-writer.js';
 import { RunningRebuild } from './running-rebuild.js';
@@ -22,6 +23,8 @@ interface Rebuild {
   readonly isUpdate: boolean;
   /** `x_keep`. */
   readonly kept: readonly string[];
+  /** `x_discard`. */
+  readonly discarded: readonly string[];
   readonly operation: Operation;
   readonly signal: AbortSignal;
 }
@@ -40,11 +43,11 @@ export class InstanceRebuildService {
 
   /** @throws Fault before an operation is created */
   async begin(caller: Caller, instance: InstanceRecord, post: InstanceRebuildPost): Promise<Operation> {
-    const { source, x_update: isUpdate = false, x_keep: kept = [] } = post;
+    const { source, x_update: isUpdate = false, x_keep: kept = [], x_discard: discarded = [] } = post;
     if (source.type !== 'none' && source.type !== 'image') throw invalid(`Unknown source type ${source.type}`);
     if (isUpdate && source.type === 'none') throw invalid('An update needs an image');
     const local = source.type === 'none' || isRemote(source) ? undefined : await this.images.find(caller, source);
-    this.requireRebuildable(instance.id, isUpdate);
+    this.requireRebuildable(instance, { isUpdate, discarded });
     return this.operations.begin(caller, {
       description: 'Rebuilding instance',
       project: instance.project,
@@ -54,22 +57,24 @@ export class InstanceRebuildService {
           ? await this.images.obtain(caller, source, instance.type, operation, signal, { isNewest: isUpdate })
           : local;
         await this.runtime.exclusive(instance.id, 'restore', () =>
-          this.rebuild(instance.id, { caller, image, isUpdate, kept, operation, signal }),
+          this.rebuild(instance.id, { caller, image, isUpdate, kept, discarded, operation, signal }),
         );
       },
     });
   }
 
-  private requireRebuildable(id: number, isUpdate: boolean): void {
+  private requireRebuildable(instance: InstanceRecord, { isUpdate, discarded }: Pick<Rebuild, 'isUpdate' | 'discarded'>): void {
+    const { id } = instance;
     if (this.runtime.isRunning(id) && !isUpdate) throw invalid('Instance must be stopped to be rebuilt');
     if (this.runtime.isFrozen(id)) throw invalid('A frozen instance cannot be updated. Resume or stop it');
+    if (isUpdate) refuseDataLoss(instance, discarded);
   }
 
   /** Must be called inside the instance's turn. */
   private async rebuild(id: number, rebuild: Rebuild): Promise<void> {
     const { image, isUpdate } = rebuild;
     const instance = this.planner.current(id);
-    this.requireRebuildable(id, isUpdate);
+    this.requireRebuildable(instance, rebuild);
     if (image !== undefined && image.type !== instance.type)
       throw new Fault('internal', `Requested image's type "${image.type}" doesn't match instance type "${instance.type}"`);
     const kind = image === undefined ? 'Failed rebuilding as an empty instance' : 'Failed rebuilding instance from image';

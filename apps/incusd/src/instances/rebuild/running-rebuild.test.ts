@@ -144,6 +144,19 @@ test('with start protection, an update is refused before the instance is stopped
   await protect('');
 });
 
+test('an update that would delete the data in a VOLUME of the image is refused until the request names each path', async () => {
+  await slice.ok('POST', '/1.0/storage-pools/pool/volumes/custom', { name: 'data' });
+  const disk = { type: 'disk', pool: 'pool', source: 'data' };
+  const devices = { kept: { ...disk, path: '/kept' }, off: { ...disk, path: '/off', attached: 'false' } };
+  const config = { 'image.oci.volumes': '/data/:/kept/db:/off' };
+  await done(slice.ask('POST', '/1.0/instances', { name: 'db', source: { type: 'none' }, config, devices }));
+  const discarding = (...paths: string[]): Promise<Answer> =>
+    slice.ask('POST', '/1.0/instances/db/rebuild', { source: source(), x_update: true, x_discard: paths });
+  expect((await discarding()).error).toMatch(/"db" would delete the data in \/data\/, \/off: .* --discard \/data\/ --discard \/off$/);
+  expect((await discarding('/data')).error).toContain('would delete the data in /off:');
+  await done(discarding('/data', '/off'));
+});
+
 test('a source that the project may not use is not asked', async () => {
   const config = { restricted: 'true', 'restricted.images.servers': 'images.example.invalid' };
   await slice.ok('POST', '/1.0/projects', { name: 'tenant', config });

@@ -1,0 +1,27 @@
+import { posix } from 'node:path';
+import { invalid } from '@incus/base/fault.js';
+import { IMAGE_VOLUMES_KEY } from '@incus/api/instances/oci-config.js';
+import { isFalse, quote } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { devicesOfType } from '../core/device-selectors.js';
+
+const asDirectory = (path: string): string => posix.join('/', path, '/');
+
+/** The paths at which the image of an application container keeps data, and which are on the root disk. */
+export function unkeptPaths(instance: InstanceRecord): string[] {
+  const mounts = devicesOfType(instance.expandedDevices, 'disk').flatMap(([, { source, attached, path = '' }]) =>
+    source && !isFalse(attached) ? [asDirectory(path)] : [],
+  );
+  const paths = instance.config[IMAGE_VOLUMES_KEY]?.split(':') ?? [];
+  return paths.filter((path) => !mounts.some((mount) => asDirectory(path).startsWith(mount)));
+}
+
+/** @param discarded The paths whose data the caller gives up. @throws Fault `invalid` if an update would delete other data */
+export function refuseDataLoss(instance: InstanceRecord, discarded: readonly string[]): void {
+  const lost = unkeptPaths(instance).filter((path) => !discarded.some((one) => asDirectory(one) === asDirectory(path)));
+  if (lost.length === 0) return;
+  const flags = lost.map((path) => `--discard ${path}`).join(' ');
+  throw invalid(
+    `An update of instance ${quote(instance.name)} would delete the data in ${lost.join(', ')}: its image declares a VOLUME there, which is on the root disk. Attach a volume with initial.copy=true at that path, or give up the data with ${flags}`,
+  );
+}
