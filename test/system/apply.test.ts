@@ -112,3 +112,31 @@ test('pruning deletes what the set has created, and neither a copy nor what it h
   expect(ok('profile', 'list', '-f', 'csv', '-c', 'n')).toBe('copy\ndefault\nolder');
   expect([ok('storage', 'list', '-f', 'csv'), ok('project', 'list', '-f', 'csv', '-c', 'n')]).toEqual(['', 'default (current)']);
 });
+
+const pruneSet = (set: string, input: string): CommandResult => run(input, 'apply', '-f', '-', '--set', set, '--prune', '--yes');
+
+test('an object that has moved to a different set is pruned only by the last set that describes it', () => {
+  expect(pruneSet('base', '{ kind: pool, name: slow, driver: dir }').status).toBe(0);
+  const volume = (name: string): string => `---\n{ kind: volume, pool: slow, name: ${name} }\n`;
+  const volumes = (): string => ok('storage', 'volume', 'list', 'slow', '-f', 'csv', '-c', 'n');
+  expect(pruneSet('all', volume('logs') + volume('data')).status).toBe(0);
+  for (const set of ['moved', 'brief']) expect(pruneSet(set, volume('data')).stdout).toBe('No changes, 1 unchanged\n');
+  expect(pruneSet('brief', volume('logs')).status).toBe(0);
+  expect(pruneSet('all', volume('logs')).stderr).toContain('volume slow/data: It stays, because set "default/moved" describes it too');
+  expect(volumes()).toBe('data\nlogs');
+  expect(pruneSet('moved', volume('logs')).status).toBe(0);
+  expect(volumes()).toBe('logs');
+});
+
+test('a pruned instance runs again when its successor fails to start', () => {
+  const service = (name: string, config = ''): string =>
+    `{ kind: instance, name: ${name}, image: base, config: { ${config} }, devices: { root: { type: disk, path: /, pool: slow } } }`;
+  const instances = (): string => ok('list', '-f', 'csv', '-c', 'ns');
+  expect(pruneSet('app', service('old')).status).toBe(0);
+  expect(pruneSet('app', service('new', 'security.protection.start: true')).stderr).toContain(
+    'Instance old was not deleted, and runs again',
+  );
+  expect(instances()).toBe('new,STOPPED\nold,RUNNING');
+  expect(pruneSet('app', service('new')).status).toBe(0);
+  expect(instances()).toBe('new,RUNNING');
+});

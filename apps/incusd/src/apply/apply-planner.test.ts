@@ -1,5 +1,7 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { Fault } from '@incus/base/fault.js';
 import type { ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
+import { Skopeo } from '@incus/drivers/image/oci/skopeo.js';
 import { DaemonSlice, type TlsClient } from '../../../../test/fixtures/daemon-slice.js';
 
 const URL = '/1.0/x-plans/apply';
@@ -118,4 +120,69 @@ test('an instance is pruned only together with its dependent volume, whose key "
     changes: [{ name: 'db', deletes_data: true }],
     notes: [{ message: 'Its dependent volume "data" is deleted with it' }],
   });
+});
+
+const planOf = async (set: string, ...objects: Partial<ApplyObject>[]): Promise<ApplyPlan> =>
+  (await slice.ask('POST', URL, { set, prune: true, prepares: true, objects })).metadata;
+const actions = ({ changes }: ApplyPlan): string[] => changes.map(({ action, name }) => `${action} ${name}`);
+const createMarked = (set: string, name: string, more: object = {}): Promise<void> =>
+  done('/1.0/instances', {
+    name,
+    source: { type: 'none' },
+    devices: ROOT,
+    config: { 'user.apply.set': `default/${set} /1.0/instances/${name}` },
+    ...more,
+  });
+
+test('a pruned instance is stopped first and deleted last, unless the client cannot prepare', async () => {
+  await createMarked('late', 'old');
+  const objects = [{ kind: 'instance', name: 'new', devices: ROOT } as const];
+  const found = await planOf('late', ...objects);
+  expect([actions(found), found.prepare]).toMatchObject([
+    ['create new', 'delete old'],
+    [{ type: 'stop', url: '/1.0/instances/old/state' }],
+  ]);
+  expect(actions((await slice.ask('POST', URL, { set: 'late', prune: true, objects })).metadata)).toEqual(['delete old', 'create new']);
+});
+
+test('a pruned instance whose address its successor needs is deleted first, and the plan says so', async () => {
+  await done('/1.0/networks', { name: 'applybr0', config: { 'ipv4.address': '10.77.0.1/24', 'ipv6.address': 'none' } });
+  const devices = { ...ROOT, eth0: { type: 'nic', network: 'applybr0', 'ipv4.address': '10.77.0.5' } };
+  await createMarked('early', 'holder', { devices });
+  const found = await planOf('early', { kind: 'instance', name: 'heir', state: 'running', devices });
+  expect([found.errors, actions(found), found.prepare]).toEqual([[], ['delete holder', 'create heir'], undefined]);
+  expect(found.notes).toMatchObject([{ name: 'holder', message: expect.stringContaining('deleted before the other changes') }]);
+});
+
+test('an image that its registry does not confirm is an error of the plan', async () => {
+  const refusal = jest.spyOn(Skopeo.prototype, 'manifest').mockRejectedValue(new Fault('unavailable', 'access denied'));
+  const source = {
+    type: 'image',
+    protocol: 'oci',
+    server: 'https://127.0.0.1:1',
+    alias: 'bxo:1',
+    certificate: '',
+    allow_inconsistent: false,
+  };
+  const found = await plan({ kind: 'instance', name: 'typo', devices: ROOT, image: 'bxo:1', source }).finally(() => refusal.mockRestore());
+  expect(messages(found)).toEqual(['typo: Failed to look up the OCI image "bxo:1": access denied']);
+});
+
+test('the rebuild step discards the VOLUME that the plan has named', async () => {
+  const config = { 'user.apply.image': 'db:1', 'image.oci.volumes': '/data' };
+  await done('/1.0/instances', { name: 'stateful', source: { type: 'none' }, devices: ROOT, config });
+  const registry = jest.spyOn(Skopeo.prototype, 'manifest').mockRejectedValue(new Fault('unavailable', 'needs the stored login'));
+  const source = {
+    type: 'image',
+    protocol: 'oci',
+    server: 'https://127.0.0.1:1',
+    alias: 'db:2',
+    certificate: '',
+    allow_inconsistent: false,
+  };
+  const found = await plan({ kind: 'instance', name: 'stateful', devices: ROOT, image: 'db:2', source }).finally(() =>
+    registry.mockRestore(),
+  );
+  expect(found.notes).toMatchObject([{ message: expect.stringContaining('keeps data in /data') }]);
+  expect([found.changes[0]?.deletes_data, found.changes[0]?.steps[0]]).toMatchObject([true, { body: { x_discard: ['/data'] } }]);
 });

@@ -11,16 +11,18 @@ import {
   type ApplyPlan,
   type ApplyPost,
 } from '@incus/api/server/apply.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { markedObjects } from '@incus/db/repositories/projects/applied-objects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { StoreOf } from '../store.port.js';
 import { settingsOf } from './core/differences.js';
 import { givenObjects } from './core/given-objects.js';
-import type { Outcome } from './core/kind.js';
+import type { Found, Outcome } from './core/kind.js';
 import { collectionUrl, markOf, markPrefix, nameOf, objectUrl } from './core/object-names.js';
-import { orderOf } from './core/ordering.js';
+import { type Order, orderOf } from './core/ordering.js';
 import { Scene } from './core/scene.js';
+import { marksOn, markStep, setOf } from './core/set-marks.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 
 /** Each may hold a copy of the database. */
@@ -32,10 +34,12 @@ const METHODS = { edit: 'PUT', start: 'PUT', stop: 'PUT', wait: 'GET' } as const
 
 type Task = readonly [object: ApplyName, plan: () => Promise<ApplyChange | undefined>];
 
+const deletesInstance = ({ kind, action }: ApplyChange): boolean => kind === 'instance' && action === 'delete';
+
 /** Works out what makes objects as they are described. It changes nothing: the client sends the requests (decision 51). */
 @Injectable()
 export class ApplyPlanner {
-  private readonly underway = new Map<Scene, string>();
+  private readonly underway = new Map<ApplyPost, string>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -44,32 +48,51 @@ export class ApplyPlanner {
 
   /** @throws Fault `invalid` for a malformed request. What is wrong with single objects is in the plan */
   async plan(caller: Caller, post: ApplyPost): Promise<ApplyPlan> {
-    const { objects, circles, attachers } = orderOf(givenObjects(post, caller.project));
+    const order = orderOf(givenObjects(post, caller.project));
     const { username } = caller.requestor;
     const own = [...this.underway.values()].filter((one) => one === username).length;
     if (this.underway.size >= PLANS_AT_ONCE.all || own >= PLANS_AT_ONCE.ofOneCaller)
       throw new Fault('unavailable', 'The server is making too many plans at once. Try again');
+    this.underway.set(post, username);
+    try {
+      if (!post.prepares) return await this.planOnce(caller, post, order, 'first');
+      const careful = await this.planOnce(caller, post, order, 'last');
+      if (careful.errors.length === 0 || !careful.changes.some(deletesInstance)) return careful;
+      // The successors of instances may need their addresses and their share of the limits.
+      const plan = await this.planOnce(caller, post, order, 'first');
+      if (!plan.changes.some(({ kind, action }) => kind === 'instance' && action === 'create')) return plan;
+      const message = `It is deleted before the other changes, and is lost if they fail. Otherwise: ${careful.errors[0]?.message}`;
+      return { ...plan, notes: [...plan.notes, ...plan.changes.filter(deletesInstance).map((one) => ({ ...nameOf(one), message }))] };
+    } finally {
+      this.underway.delete(post);
+    }
+  }
+
+  /** @param deleting When instances are deleted. Other objects are always deleted last. */
+  private async planOnce(
+    caller: Caller,
+    post: ApplyPost,
+    { objects, circles, attachers }: Order,
+    deleting: 'first' | 'last',
+  ): Promise<ApplyPlan> {
     const [scene, prefix] = [new Scene(this.store, caller, attachers), markPrefix(caller.project, post.set)];
-    this.underway.set(scene, username);
     try {
       await this.store.read(() => undefined);
       const projects = new Set(['', caller.project, ...objects.map(({ project }) => project)]);
-      const leftOver = post.prune ? this.leftOver(scene, prefix, objects) : [];
+      const leftOver = (post.prune ? this.leftOver(scene, prefix, objects) : []).filter((one) => !this.leaveToOthers(scene, one, prefix));
       for (const one of leftOver) scene.pruned.set(markOf(prefix, one), one);
       const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
       const others = objects.map((one): Task => [one, () => this.change(scene, one, prefix, circles.get(one))]);
-      // Instances go first: their successors may need their addresses, ports and share of the limits.
-      const isFirst = ([{ kind }]: Task): boolean => kind === 'instance';
+      const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
       const { changes, errors } = await carryOut(tasks, caller.signal);
-      return {
-        changes: errors.length === 0 ? changes : changes.map((change) => ({ ...change, steps: [], undo: [] })),
-        unchanged: tasks.length - changes.length - errors.length,
-        errors,
-        notes: scene.notes,
-      };
+      const plan = { changes, unchanged: tasks.length - changes.length - errors.length, errors, notes: scene.notes };
+      if (errors.length > 0) return { ...plan, changes: changes.map((change) => ({ ...change, steps: [], undo: [] })) };
+      // A stopped instance leaves its ports and devices to its successor.
+      const stops = changes.filter(deletesInstance).flatMap(({ steps }) => steps.filter(({ type }) => type === 'stop'));
+      const prepare = [...scene.marking, ...(deleting === 'last' ? stops : [])];
+      return prepare.length === 0 ? plan : { ...plan, prepare };
     } finally {
-      this.underway.delete(scene);
       await scene.close();
     }
   }
@@ -86,11 +109,12 @@ export class ApplyPlanner {
     }
     if (wanted.exclusive && found.config[APPLY_KEYS.set] !== mark)
       throw invalid('It exists already, and this set did not create it. Rename one of them, or use a different project');
+    claim(scene, wanted, found, mark);
     const outcome = await found.update(wanted);
     return outcome && allowed(scene, 'update', wanted, outcome);
   }
 
-  /** What the set has created and no longer describes, users first. The caller learns nothing of objects that it may not see. */
+  /** What has the mark of the set and is no longer described, users first. The caller learns nothing of objects that it may not see. */
   private leftOver(scene: Scene, prefix: string, objects: readonly ApplyObject[]): ApplyName[] {
     // Whatever its member: a volume of a described name is never pruned.
     const described = new Set(objects.map((one) => objectUrl(one)));
@@ -101,8 +125,18 @@ export class ApplyPlanner {
         const through = new URLSearchParams(mark.split('?')[1]).get('project');
         const object = { ...stored, project: stored.project === DEFAULT_PROJECT ? (through ?? stored.project) : stored.project };
         const isDescribed = [object, stored].some((one) => described.has(objectUrl(one)));
-        return mark === markOf(prefix, object) && !isDescribed && scene.sees(object) ? [object] : [];
+        return mark === markOf(prefix, object) && !isDescribed && scene.may('GET', object) ? [object] : [];
       });
+  }
+
+  /** Takes the mark of the set off an object that other sets describe. @returns False if there are none, so that it is pruned */
+  private leaveToOthers(scene: Scene, object: ApplyName, prefix: string): boolean {
+    const [found, mark] = [this.kinds[object.kind].find(scene, object), markOf(prefix, object)];
+    const others = marksOn(found?.config ?? {}, mark).filter((one) => one !== mark);
+    if (others.length === 0) return false;
+    scene.note(object, `It stays, because set ${others.map((one) => quote(setOf(one))).join(', ')} describes it too`);
+    if (scene.may('PUT', object)) scene.marking.push(markStep(found?.url ?? objectUrl(object), others));
+    return true;
   }
 
   /** @param projects Those that the request names. A tenant elsewhere can mark its own objects, and must not block the set by that. */
@@ -117,6 +151,15 @@ export class ApplyPlanner {
       return undefined;
     }
   }
+}
+
+/** Records that this set describes an object of a different set, which then does not prune it. */
+function claim(scene: Scene, object: ApplyName, found: Found, mark: string): void {
+  const marks = marksOn(found.config, mark);
+  const [owner] = marks;
+  if (owner === undefined || marks.includes(mark)) return;
+  if (scene.may('PUT', object)) scene.marking.push(markStep(found.url ?? objectUrl(object), [...marks, mark]));
+  else scene.note(object, `Pruning set ${quote(setOf(owner))} can delete it: you may not record on it that this set needs it too`);
 }
 
 async function carryOut(tasks: readonly Task[], signal: AbortSignal): Promise<{ changes: ApplyChange[]; errors: ApplyMessage[] }> {

@@ -52,5 +52,6 @@ const objectFields = {
 export const ApplyPostSchema = struct<ApplyPost>({
   set: text,
   prune: flag,
+  prepares: flag,
   objects: list(onlyFields(Object.keys(objectFields), struct<ApplyObject>(objectFields))),
 });

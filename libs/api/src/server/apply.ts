@@ -6,8 +6,8 @@ import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 export const APPLY_EXTENSION = 'x_apply';
 export const APPLY_OBJECTS_MAX = 5000;
 
-/** Keys that applying sets on what it creates. */
-export const APPLY_KEYS = { set: 'user.apply.set', image: 'user.apply.image' } as const;
+/** Keys that applying sets on what it creates. `shared` lists the other sets that describe the object too. */
+export const APPLY_KEYS = { set: 'user.apply.set', shared: 'user.apply.shared', image: 'user.apply.image' } as const;
 
 /** An object may use only objects of its own kind and of those before it. */
 export const APPLY_KINDS = ['pool', 'project', 'address-set', 'acl', 'zone', 'network', 'volume', 'profile', 'instance'] as const;
@@ -88,6 +88,8 @@ export interface ApplyPost {
   readonly set: string;
   /** Also deletes what the set has created and no longer has. */
   readonly prune: boolean;
+  /** The client takes the plan's steps of `prepare`, so instances can be deleted after the other changes instead of before them. */
+  readonly prepares?: boolean;
   readonly objects: readonly ApplyObject[];
 }
 
@@ -130,6 +132,11 @@ export interface ApplyMessage extends ApplyName {
 }
 
 export interface ApplyPlan {
+  /**
+   * Steps to take before the changes, also if there are none. They record which sets describe an object, and stop the instances that are
+   * deleted later. If a change fails, the client starts those again. Absent if there are no such steps.
+   */
+  readonly prepare?: readonly ApplyStep[];
   /** In the order to carry them out. They have no steps if there are errors. */
   readonly changes: readonly ApplyChange[];
   readonly unchanged: number;

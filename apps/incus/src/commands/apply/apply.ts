@@ -1,12 +1,5 @@
 import { messageOf } from '@incus/base/fault.js';
-import {
-  APPLY_EXTENSION,
-  type ApplyChange,
-  type ApplyMessage,
-  type ApplyObject,
-  type ApplyPlan,
-  applyTitle,
-} from '@incus/api/server/apply.js';
+import { APPLY_EXTENSION, type ApplyMessage, type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
@@ -63,10 +56,11 @@ incus apply --export --project shop > shop.yaml
     const { set, described } = await readInput({ cli, client, remote }, paths, flags.set);
     if (set === '' && prune) throw new Error('--prune needs --set here, because the input has no single name');
     const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
-    const plan = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { set: set || 'unnamed', prune, objects })).envelope.metadata;
+    const post = { set: set || 'unnamed', prune, prepares: true, objects };
+    const plan = (await client.post<ApplyPlan>('/1.0/x-plans/apply', post)).envelope.metadata;
     if (plan.errors.length > 0) throw new Error(errorsText(plan.errors, described));
     if (!cli.quiet) report(plan);
-    if (!flags['dry-run']) return carryOut(cli, client, confirmed(plan.changes, flags.yes));
+    if (!flags['dry-run']) return carryOut(cli, client, confirmed(plan, flags.yes));
     if (plan.changes.length > 0) cli.exitCode = DRIFT;
   },
 });
@@ -94,23 +88,26 @@ function errorsText(errors: readonly ApplyMessage[], described: readonly Describ
 }
 
 /** @throws Error unless the user agrees to lose the data */
-function confirmed(changes: readonly ApplyChange[], isConfirmed: boolean): readonly ApplyChange[] {
-  const losing = changes.filter((change) => change.deletes_data);
-  if (losing.length === 0 || isConfirmed) return changes;
+function confirmed(plan: ApplyPlan, isConfirmed: boolean): ApplyPlan {
+  const losing = plan.changes.filter((change) => change.deletes_data);
+  if (losing.length === 0 || isConfirmed) return plan;
   const what = `the data of ${losing.map(applyTitle).join(', ')}`;
   if (!process.stdin.isTTY) throw new Error(`Nothing was changed. The plan deletes ${what}: confirm that with --yes`);
   if (!askBool(`Delete ${what}? (yes/no) [default=no]: `, 'no')) throw new Error('Nothing was changed');
-  return changes;
+  return plan;
 }
 
-async function carryOut(cli: Cli, client: IncusClient, changes: readonly ApplyChange[]): Promise<void> {
+async function carryOut(cli: Cli, client: IncusClient, { prepare = [], changes }: ApplyPlan): Promise<void> {
   const steps = new Steps(client);
+  await steps.prepare(prepare);
   for (const [done, change] of changes.entries()) {
     try {
       await steps.carryOut(change);
     } catch (error) {
       const progress = `${done} of ${changes.length} changes were made. Fix the cause, and apply again`;
-      throw new Error(`Failed to ${change.action} ${applyTitle(change)}: ${messageOf(error)}\n${progress}`, { cause: error });
+      throw new Error(`Failed to ${change.action} ${applyTitle(change)}: ${messageOf(error)}\n${await steps.resumeStopped()}${progress}`, {
+        cause: error,
+      });
     }
     if (!cli.quiet) printLine(`${DONE[change.action]} ${applyTitle(change)}`);
   }

@@ -18,7 +18,7 @@ const IN_PROJECT: readonly (readonly [ApplyKind, url: string])[] = [
 
 const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object' && Object.keys(value).length === 0);
 
-const isSetting = (key: string): boolean => !key.startsWith('volatile.') && key !== APPLY_KEYS.set && key !== APPLY_KEYS.image;
+const isSetting = (key: string): boolean => !key.startsWith('volatile.') && !Object.values<string>(APPLY_KEYS).includes(key);
 
 /** Its image is named as Docker does, which other documents would read as a remote. */
 const isService = ({ config }: Shown): boolean => /^[^/]+\/compose\./.test(config?.[APPLY_KEYS.set] ?? '');

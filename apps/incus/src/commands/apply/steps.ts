@@ -15,13 +15,46 @@ const POLL_MS = 250;
 /** The server changes volatile keys at any time. */
 const EDIT_ATTEMPTS = 5;
 
+const instanceName = (url: string): string => decodeURIComponent(url.split('/')[3] ?? '');
+
 /** Sends the requests of a plan. */
 export class Steps {
   private readonly client: IncusClient;
+  /** The states of the instances that {@link prepare} has stopped. */
+  private readonly stopped: string[] = [];
 
   /** The URLs of steps have their projects. */
   constructor(client: IncusClient) {
     this.client = client.useProject('');
+  }
+
+  /** @throws Error, after the instances that it has stopped were started again */
+  async prepare(steps: readonly ApplyStep[]): Promise<void> {
+    for (const step of steps) {
+      try {
+        if (step.type === 'stop' && !(await this.isStopped(step.url))) this.stopped.push(step.url);
+        await this.take(step);
+      } catch (error) {
+        const next = `${await this.resumeStopped()}Fix the cause, and apply again`;
+        throw new Error(`Failed to prepare the changes at ${step.url}: ${messageOf(error)}\n${next}`, { cause: error });
+      }
+    }
+  }
+
+  /** After a failure, starts the instances that were stopped for a deletion that has not happened. @returns A line for each */
+  async resumeStopped(): Promise<string> {
+    let lines = '';
+    for (const url of this.stopped.splice(0)) {
+      const subject = `Instance ${instanceName(url)} was not deleted`;
+      try {
+        if ((await ifFound(this.stateOf(url))) === undefined) continue;
+        await this.take({ type: 'start', url });
+        lines += `${subject}, and runs again\n`;
+      } catch (error) {
+        lines += `${subject}, but does not start again: ${messageOf(error)}\n`;
+      }
+    }
+    return lines;
   }
 
   /** @throws Error, after the change was undone where the plan says how */
@@ -84,17 +117,16 @@ export class Steps {
   }
 
   private async stop(url: string, seconds: number): Promise<void> {
-    const isStopped = async (): Promise<boolean> => ((await ifFound(this.stateOf(url)))?.status ?? 'Stopped') === 'Stopped';
-    if (await isStopped()) return;
+    if (await this.isStopped(url)) return;
     await this.send('PUT', url, { body: { action: 'stop', timeout: seconds } }).catch(async (error: unknown) => {
-      if (!messageOf(error).includes('deadline exceeded') && !(await isStopped())) throw error;
-      if (!(await isStopped())) await this.send('PUT', url, { body: { action: 'stop', force: true } });
+      if (!messageOf(error).includes('deadline exceeded') && !(await this.isStopped(url))) throw error;
+      if (!(await this.isStopped(url))) await this.send('PUT', url, { body: { action: 'stop', force: true } });
     });
   }
 
   /** A health check ends its start by itself, after its start period and its retries, unless the instance pauses or starts again. */
   private async untilHealthy(url: string, seconds: number): Promise<void> {
-    const name = decodeURIComponent(url.split('/')[3] ?? '');
+    const name = instanceName(url);
     const [first, untilMs] = [await this.stateOf(url), performance.now() + seconds * 1000];
     for (let state = first; ; state = await this.stateOf(url)) {
       const { status, pid, x_health: health } = state;
@@ -104,6 +136,10 @@ export class Steps {
       if (health === undefined ? performance.now() >= untilMs : health.status === 'healthy') return;
       await pause(POLL_MS);
     }
+  }
+
+  private async isStopped(url: string): Promise<boolean> {
+    return ((await ifFound(this.stateOf(url)))?.status ?? 'Stopped') === 'Stopped';
   }
 
   private async stateOf(url: string): Promise<InstanceState> {

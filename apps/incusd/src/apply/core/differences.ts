@@ -19,7 +19,7 @@ export const withoutEmpty = (config: ConfigMap): ConfigMap =>
   Object.fromEntries(Object.entries(config).filter(([, value]) => value !== ''));
 
 /** The server keeps these by itself. What `show` printed of them is out of date or of a different object. */
-export const isBookkeeping = (key: string): boolean => key.startsWith('volatile.') || key === APPLY_KEYS.set || key === APPLY_KEYS.image;
+export const isBookkeeping = (key: string): boolean => key.startsWith('volatile.') || Object.values<string>(APPLY_KEYS).includes(key);
 
 export const settingsOf = (config: ConfigMap): ConfigMap =>
   Object.fromEntries(Object.entries(config).filter(([key]) => !isBookkeeping(key)));

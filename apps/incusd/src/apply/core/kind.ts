@@ -12,6 +12,8 @@ export type Outcome = Pick<ApplyChange, 'steps'> & Partial<Omit<ApplyChange, 'ac
 /** An object that exists. */
 export interface Found {
   readonly config: ConfigMap;
+  /** For a change of it. Default: the link of its name. */
+  readonly url?: string;
   /** @returns Undefined if it is as wanted. @throws Fault */
   update(wanted: ApplyObject): Promise<Outcome | undefined>;
   /** @throws Fault */

@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import type { ApplyMessage, ApplyName, ApplyObject } from '@incus/api/server/apply.js';
+import type { ApplyMessage, ApplyName, ApplyObject, ApplyStep } from '@incus/api/server/apply.js';
 import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { Rehearsal, type Tables } from '@incus/db/store/rehearsal.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -10,6 +10,8 @@ import { nameOf, objectUrl } from './object-names.js';
 /** What the objects of one plan share: the database as the changes so far would leave it. */
 export class Scene {
   readonly notes: ApplyMessage[] = [];
+  /** Steps that record which sets describe an object. They are no changes. */
+  readonly marking: ApplyStep[] = [];
   /** What `--prune` deletes, by the mark that each object has. */
   readonly pruned = new Map<string, ApplyName>();
   private copy: Rehearsal | undefined;
@@ -52,9 +54,9 @@ export class Scene {
     authorize(this.callerOf(object), asked, (project, feature) => this.read((view) => effectiveProject(view, project, feature)));
   }
 
-  sees(object: ApplyName): boolean {
+  may(method: string, object: ApplyName): boolean {
     try {
-      this.demand(object, 'GET', objectUrl(object));
+      this.demand(object, method, objectUrl(object));
       return true;
     } catch (error) {
       if (error instanceof Fault) return false;

@@ -22,7 +22,7 @@ import { type StorageDrivers, StorageDriversOf } from '../../storage/pools/stora
 import { checkVolumeChange, newVolumeConfig } from '../../storage/custom-volumes/volume-checks.js';
 import { editOf, wantedConfig } from '../core/differences.js';
 import { deleted, edited, type Found, type Kind, type Outcome, posted, requireSame } from '../core/kind.js';
-import { collectionUrl, objectUrl, withTarget } from '../core/object-names.js';
+import { collectionUrl, exactUrl, objectUrl, withTarget } from '../core/object-names.js';
 import type { Scene } from '../core/scene.js';
 import { NewInstances } from './new-instances.js';
 import { StorageVolumesPostSchema } from '@incus/api/storage/storage-volume.schema.js';
@@ -44,6 +44,7 @@ export class VolumeKind implements Kind {
     const located = { ...object, location: this.thisMember.isClustered ? object.location : '' };
     return {
       config,
+      url: exactUrl(located),
       update: (wanted) => {
         requireSame('content_type', contentType, wanted.content_type);
         const pool = scene.read((view) => getStoragePool(view, this.thisMember.id, stored.pool));

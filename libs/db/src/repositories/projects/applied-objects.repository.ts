@@ -14,17 +14,18 @@ const TABLES: Readonly<Record<ApplyKind, readonly [table: string, column: string
   instance: ['instances', 'instance_id'],
 };
 
-/** The objects of a kind whose mark of a set begins with `prefix`. */
+/** The marks of sets that begin with `prefix`, each with its object. Each line of the two keys is a mark. */
 export function markedObjects(view: View, kind: ApplyKind, prefix: string): (ApplyName & { readonly mark: string })[] {
   const [table, column] = TABLES[kind];
   const nameIn = (other: string, key: string, applies: boolean): string =>
     applies ? `IFNULL((SELECT name FROM ${other} WHERE id = o.${key}), '')` : "''";
-  return view.all(
+  const rows = view.all<ApplyName & { readonly mark: string }>(
     `SELECT ? AS kind, o.name, c.value AS mark, ${nameIn('projects', 'project_id', kind !== 'pool' && kind !== 'project')} AS project,
        ${nameIn('storage_pools', 'storage_pool_id', kind === 'volume')} AS pool, ${nameIn('nodes', 'node_id', kind === 'volume')} AS location
-     FROM ${table} o JOIN ${table}_config c ON c.${column} = o.id WHERE c.key = ? AND substr(c.value, 1, length(?)) = ? ORDER BY o.id DESC`,
-    ...[kind, APPLY_KEYS.set, prefix, prefix],
+     FROM ${table} o JOIN ${table}_config c ON c.${column} = o.id WHERE c.key IN (?, ?) AND instr(c.value, ?) > 0 ORDER BY o.id DESC`,
+    ...[kind, APPLY_KEYS.set, APPLY_KEYS.shared, prefix],
   );
+  return rows.flatMap((row) => row.mark.split('\n').flatMap((mark) => (mark.startsWith(prefix) ? [{ ...row, mark }] : [])));
 }
 
 /** The instances of a project, by their members. */
