@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { LocalStore } from '@incus/db/local/local-store.js';
 import { storedActivation } from '@incus/db/store/stored-activation.js';
+import { clock } from './clock.js';
 import type { Settings } from './config/settings.js';
 
 /**
@@ -27,7 +28,7 @@ function reasonToRun(paths: Settings['paths'], tell: (line: string) => void): st
     tell('No local database, so no need to start the daemon now');
     return undefined;
   }
-  const local = LocalStore.open(paths.localDatabase, Date.now());
+  const local = LocalStore.open(paths.localDatabase, clock.nowMs());
   try {
     const config = local.config();
     if ((config['core.https_address'] ?? '') !== '') return 'core.https_address set';

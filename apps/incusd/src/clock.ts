@@ -1,11 +1,16 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Clock } from '@incus/base/clock.js';
+import type { AbortSignalLike } from '@incus/base/clock.js';
 import { port } from './port.js';
 
+/** For a class whose tests pass a clock of their own. It is bound to {@link clock}. */
 export const ClockOf = port('Clock');
 
-/** The machine's own. */
-export const systemClock: Clock = {
-  nowMs: () => Date.now(),
-  sleep: (ms, signal) => delay(ms, undefined, signal === undefined ? {} : { signal: signal as AbortSignal }),
+/** The daemon's source of time and timers. Background work belongs in a `Loop` or in `Retries` instead (decision 60). */
+export const clock = {
+  nowMs: (): number => Date.now(),
+  sleep: (ms: number, signal?: AbortSignalLike): Promise<void> => delay(ms, undefined, { signal: signal as AbortSignal | undefined }),
+  /** For a time limit or an expiry. It does not keep the process alive. */
+  after: (ms: number, action: () => void): NodeJS.Timeout => setTimeout(action, ms).unref(),
+  /** For a synchronous action that cannot fail, such as a heartbeat. It does not keep the process alive. */
+  every: (ms: number, action: () => void): NodeJS.Timeout => setInterval(action, ms).unref(),
 };

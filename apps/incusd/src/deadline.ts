@@ -1,3 +1,5 @@
+import { clock } from './clock.js';
+
 /** The result of `work`, or undefined if it takes longer. The work itself continues. */
 export async function within<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
@@ -7,4 +9,11 @@ export async function within<T>(ms: number, work: Promise<T>): Promise<T | undef
   } finally {
     clearTimeout(timer);
   }
+}
+
+/** Polls a condition. @returns False if it is still false after `ms`. @throws When the signal aborts */
+export async function until(condition: () => boolean, ms: number, pollMs: number, signal?: AbortSignal): Promise<boolean> {
+  for (const deadlineMs = performance.now() + ms; !condition(); await clock.sleep(pollMs, signal))
+    if (performance.now() >= deadlineMs) return false;
+  return true;
 }

@@ -1,4 +1,4 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import { until } from './deadline.js';
 import type { Traffic } from './http/traffic.js';
 import type { Lifecycle } from './lifecycle.js';
 import type { MemberPhase } from './member/presence.js';
@@ -37,7 +37,7 @@ export async function drain(daemon: Drained): Promise<'at-rest' | 'interrupted' 
     await until(() => traffic.longestWorkMs < SHORT_WORK_MS || isOver(), Number.POSITIVE_INFINITY, 10 * LOOK_MS);
     if (traffic.longestWorkMs >= SHORT_WORK_MS) break;
     isAtRest = await attempt(daemon);
-    if (!isAtRest) await until(isOver, ATTEMPT_MS);
+    if (!isAtRest) await until(isOver, ATTEMPT_MS, LOOK_MS);
   } while (!isAtRest && !isOver());
   if (lifecycle.phase !== 'draining') {
     traffic.resume();
@@ -49,7 +49,7 @@ export async function drain(daemon: Drained): Promise<'at-rest' | 'interrupted' 
   }
   daemon.stopAccepting();
   traffic.cut();
-  const isAnswered = await until(() => traffic.isAnswered, LAST_ANSWERS_MS);
+  const isAnswered = await until(() => traffic.isAnswered, LAST_ANSWERS_MS, LOOK_MS);
   return isAtRest && isAnswered ? 'at-rest' : 'interrupted';
 }
 
@@ -57,17 +57,11 @@ export async function drain(daemon: Drained): Promise<'at-rest' | 'interrupted' 
 async function attempt({ traffic, announce, tellMembers }: Drained): Promise<boolean> {
   announce('restarting');
   traffic.hold();
-  if (await until(() => traffic.isAtRest, ATTEMPT_MS)) {
+  if (await until(() => traffic.isAtRest, ATTEMPT_MS, LOOK_MS)) {
     await tellMembers();
-    if (await until(() => traffic.isAtRest, ATTEMPT_MS)) return true;
+    if (await until(() => traffic.isAtRest, ATTEMPT_MS, LOOK_MS)) return true;
   }
   announce('draining');
   traffic.resume();
   return false;
-}
-
-async function until(condition: () => boolean, timeoutMs: number, everyMs = LOOK_MS): Promise<boolean> {
-  for (const deadlineMs = performance.now() + timeoutMs; !condition(); await pause(everyMs))
-    if (performance.now() > deadlineMs) return false;
-  return true;
 }

@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { Fault } from '@incus/base/fault.js';
+import { within } from './deadline.js';
 import { port } from './port.js';
 
 /** While `draining` the daemon serves as usual, and waits for a moment at which its stop interrupts no client. */
@@ -86,10 +88,7 @@ export class Lifecycle {
   /** Lets a request wait while the daemon starts: its client may be the one that had it started. */
   async settled(url: string): Promise<void> {
     if (this.current !== 'starting' || this.start.signal.aborted || url.startsWith('/internal/')) return;
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, START_PATIENCE_MS).unref();
-      this.start.signal.addEventListener('abort', () => (clearTimeout(timer), resolve()), { once: true });
-    });
+    await within(START_PATIENCE_MS, once(this.start.signal, 'abort'));
   }
 
   /**

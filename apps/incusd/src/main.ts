@@ -1,7 +1,6 @@
 import 'reflect-metadata';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { CLUSTER_NOT_ASKED } from '@incus/api/cluster/majority.js';
 import { RELEASE } from '@incus/api/server/release.js';
@@ -15,6 +14,7 @@ import { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js
 import { ServiceManager } from '@incus/drivers/host/programs/service-manager.js';
 import { activateIfNeeded } from './activation.js';
 import { createApplication } from './application.js';
+import { clock } from './clock.js';
 import { processTerminal } from './cluster-log/recovery-commands.js';
 import { runClusterCommand } from './cluster-log/cluster-log.js';
 import { applyStagedRecovery } from './cluster-log/staged-recovery.js';
@@ -111,7 +111,7 @@ async function runDaemon(given: Flags): Promise<void> {
   });
 
   const listeners = new HandedListeners(settings.handed, serviceManager);
-  setTimeout(() => listeners.release(), QUEUED_HTTPS_MS).unref();
+  clock.after(QUEUED_HTTPS_MS, () => listeners.release());
   const early = new EarlyAnswers(settings.handedSocket, () => `Daemon is starting up${lifecycle.reason}`);
   // Where systemd listens itself, the lock of the database keeps a second daemon out.
   if (settings.handedSocket === undefined) await refuseSecondDaemon(settings.paths.socket);
@@ -126,7 +126,7 @@ async function runDaemon(given: Flags): Promise<void> {
   const identity = new ShownCertificate(await loadOrCreateCertificate(ownFiles, settings.hostName));
   const reserve = new DiskReserve(paths, log);
   reserve.prepare();
-  const local = await reserve.opening(() => LocalStore.open(paths.localDatabase, Date.now()));
+  const local = await reserve.opening(() => LocalStore.open(paths.localDatabase, clock.nowMs()));
   // It may have to wait for others, to answer or to be upgraded, and nothing runs yet that would have to be stopped.
   const leave = (): void => process.exit(0);
   lifecycle.stopping.addEventListener('abort', leave);
@@ -150,14 +150,14 @@ async function runDaemon(given: Flags): Promise<void> {
     const opened = await logs.open(local.logPlace(), knownHere(local, storedPeers(paths.database)), former);
     const { cluster } = opened.identity;
     const about = { location: memberName, note: noteOf('starting') };
-    return Store.open({ path: paths.database, log: opened.log, cluster, nowMs: Date.now(), ...about, ...told(lifecycle, log) });
+    return Store.open({ path: paths.database, log: opened.log, cluster, nowMs: clock.nowMs(), ...about, ...told(lifecycle, log) });
   };
   const store = await reserve.opening(openStore).catch(async (error: unknown) => {
     await renewLog(error, { local, paths, identity, logs, log });
     return openStore();
   });
   lifecycle.stopping.removeEventListener('abort', leave);
-  followSchemaLocally(store, local, Date.now);
+  followSchemaLocally(store, local, clock.nowMs);
   // Only a daemon that serves can stop the instance that filled its disk.
   const endReserveUse = reserve.use(store);
   const thisMember = new ThisMember(store, () => store.log.status().self);
@@ -172,7 +172,7 @@ async function runDaemon(given: Flags): Promise<void> {
   pauseOptimizer();
   const { http, handlers, peers, router, failureDetector, config, peerEvents, traffic } = await createApplication(base);
   resumeOptimizer();
-  failureDetector.start(() => store.log);
+  failureDetector.start(store);
   const numberOf = (key: 'cluster.max_voters' | 'cluster.max_standby'): number => Number(config().text(key));
   const roles = new RolesReconciler(store, peers, () => numberOf('cluster.max_voters'), log);
   const mirror = new RaftNodesMirror(store, local, thisMember, () => numberOf('cluster.max_standby'), log);
@@ -235,7 +235,7 @@ async function runDaemon(given: Flags): Promise<void> {
   addressBook.stop();
   await stopFeatures(features, lifecycle.stopRequest, DRAIN_MS);
   lifecycle.end();
-  await pause(LAST_REPLY_MS);
+  await clock.sleep(LAST_REPLY_MS);
   await socket.close();
   await http.nest.close();
   router.close();

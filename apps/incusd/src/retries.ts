@@ -1,3 +1,5 @@
+import { clock } from './clock.js';
+
 const FIRST_PAUSE_MS = 1_000;
 const PAUSE_MS_MAX = 60_000;
 
@@ -39,11 +41,27 @@ export class Retries<Key> {
   private schedule(key: Key, work: () => Promise<void>, pauseMs: number, pauseMsMax: number): void {
     this.cancel(key);
     const again = (): void => void this.attempt(key, work, Math.min(2 * pauseMs, pauseMsMax), pauseMsMax);
-    if (!this.isStopped) this.timers.set(key, setTimeout(again, pauseMs).unref());
+    if (!this.isStopped) this.timers.set(key, clock.after(pauseMs, again));
   }
 
   private cancel(key: Key): void {
     clearTimeout(this.timers.get(key));
     this.timers.delete(key);
+  }
+}
+
+/**
+ * Repeats work while its caller waits.
+ * @param pauseAfter Gets each error, and returns the pause before the next attempt. Undefined gives up with that error.
+ */
+export async function retrying<T>(work: () => Promise<T>, pauseAfter: (error: unknown) => number | undefined): Promise<T> {
+  for (;;) {
+    try {
+      return await work();
+    } catch (error) {
+      const pauseMs = pauseAfter(error);
+      if (pauseMs === undefined) throw error;
+      await clock.sleep(pauseMs);
+    }
   }
 }

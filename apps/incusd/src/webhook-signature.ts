@@ -1,4 +1,5 @@
 import { createHmac } from 'node:crypto';
+import { clock } from './clock.js';
 
 /**
  * Headers by which the receiver can tell who sent a body, as Standard Webhooks describes.
@@ -6,7 +7,7 @@ import { createHmac } from 'node:crypto';
  * @param id Identifies the message. It is stable across retries.
  */
 export function signatureHeaders(secret: string, id: string, body: string): Record<string, string> {
-  const timestamp = String(Math.floor(Date.now() / 1000));
+  const timestamp = String(Math.floor(clock.nowMs() / 1000));
   const key = Buffer.from(secret.replace(/^whsec_/, ''), 'base64');
   const signature = createHmac('sha256', key).update(`${id}.${timestamp}.${body}`).digest('base64');
   return { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': `v1,${signature}` };

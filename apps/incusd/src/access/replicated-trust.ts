@@ -8,6 +8,7 @@ import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import { effectiveProject, type ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import type { Log } from '../log.js';
 import type { Authority } from './authority.js';
 import { ClientRoutes } from './client-routes.js';
@@ -91,7 +92,7 @@ export class ReplicatedTrust implements TrustStore {
   }
 
   canBeTrusted(fingerprint: string, der: Buffer): boolean {
-    return this.authority?.vouchesFor(fingerprint, der, Date.now()) ?? true;
+    return this.authority?.vouchesFor(fingerprint, der, clock.nowMs()) ?? true;
   }
 
   private rightsOf(fingerprint: string, { socket }: IncomingMessage): Rights | undefined {

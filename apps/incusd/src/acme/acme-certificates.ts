@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { pinMacSeed } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { KeyPair } from '@incus/drivers/acme/lego.js';
+import { clock } from '../clock.js';
 import { CertificateInstaller } from '../cluster/members/certificate-installer.js';
 import { ClusterCertificateService } from '../cluster/members/cluster-certificate.service.js';
 import { fingerprintOfPem, ServerCertificate } from '../member/certificate.js';
@@ -33,7 +34,7 @@ export class AcmeCertificates {
   /** Every member asks this regularly, so that a new leader knows too whether `acme.ca_url` has changed since the certificate came. */
   isCurrent({ domains, caUrl }: Wanted): boolean {
     const { certificate, fingerprint } = this.shown;
-    if (!isGoodFor(certificate, domains, Date.now())) return false;
+    if (!isGoodFor(certificate, domains, clock.nowMs())) return false;
     const noted = this.files.read('shown.json');
     if (noted?.fingerprint === fingerprint) return noted.caUrl === caUrl;
     this.files.write('shown.json', { fingerprint, caUrl });
@@ -43,7 +44,7 @@ export class AcmeCertificates {
   /** A certificate that was ordered before, and that will do: the CA limits how many it issues. */
   kept({ domains, caUrl }: Wanted): KeyPair | undefined {
     const issued = this.files.read('issued.json');
-    return issued?.caUrl === caUrl && isGoodFor(issued.certificate, domains, Date.now()) ? issued : undefined;
+    return issued?.caUrl === caUrl && isGoodFor(issued.certificate, domains, clock.nowMs()) ? issued : undefined;
   }
 
   /** Call before {@link install}: the MAC addresses of bridges and routers would otherwise change with the certificate. */

@@ -4,6 +4,7 @@ import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { type KeyPair, orderCertificate } from '@incus/drivers/acme/lego.js';
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { Log } from '../log.js';
 import { LeaderDuty } from '../member/leader-duty.js';
 import { StoreOf } from '../store.port.js';
@@ -92,7 +93,7 @@ export class AcmeRenewal {
         if (signal.aborted) return;
         await this.certificates.install(pair, wanted.caUrl);
         // Otherwise every round would order again.
-        if (!isGoodFor(pair.certificate, wanted.domains, Date.now()))
+        if (!isGoodFor(pair.certificate, wanted.domains, clock.nowMs()))
           throw new Fault('internal', 'The new certificate lacks a domain, or is near its end. Check the clock of this server');
         this.log.info({ domains: wanted.domains }, 'installed a certificate of the ACME CA');
       }

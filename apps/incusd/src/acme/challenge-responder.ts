@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ORDER_MS } from '@incus/drivers/acme/lego.js';
+import { clock } from '../clock.js';
 import { parseListenAddress } from '../http/listeners.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -64,7 +65,7 @@ export class ChallengeResponder {
     server.maxConnections = CONNECTIONS_MAX;
     server.setTimeout(2 * ANSWER_MS);
     // The member that orders may die before it reports the end.
-    this.order = { member, server, timer: setTimeout(() => this.stop(), ORDER_MS).unref() };
+    this.order = { member, server, timer: clock.after(ORDER_MS, () => this.stop()) };
     const address = this.config.values().text('acme.http.port');
     const { host, port } = parseListenAddress(address, 80);
     const listening = once(server.listen(host === '' ? { port } : { host, port }), 'listening');

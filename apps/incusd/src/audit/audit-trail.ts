@@ -8,9 +8,11 @@ import { appendAudit, pruneAudit } from '@incus/db/repositories/access/audit.rep
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
+import { clock } from '../clock.js';
 import { auditNoteOf } from '../http/audit-notes.js';
 import type { Auditor } from '../http/auditor.port.js';
 import type { Log } from '../log.js';
+import { Loop } from '../loop.js';
 import { isBetweenMembers } from '../member/internal-calls.js';
 import type { Operation } from '../operations/operation.js';
 import { port } from '../port.js';
@@ -53,14 +55,16 @@ export class AuditTrail implements Auditor {
     update: (key, entry) => void this.pending.set(key, { entry, isDone: false }),
     finish: (key) => {
       const counted = this.pending.get(key);
-      if (counted !== undefined && !this.isStopped) this.put(counted.entry, true, key);
+      if (counted !== undefined && !this.storing.isStopped) this.put(counted.entry, true, key);
     },
   });
   private count = 0;
-  private timer: NodeJS.Timeout | undefined;
-  private storing: Promise<void> | undefined;
+  /** After the stop, the next daemon finds the entries in the journal. */
+  private readonly storing = new Loop(
+    () => this.store(),
+    (err) => this.options.log.error({ err }, 'could not store audit entries'),
+  );
   private prunedAtMs = 0;
-  private isStopped = false;
   private isFailing = false;
 
   constructor(private readonly options: AuditOptions) {}
@@ -68,7 +72,7 @@ export class AuditTrail implements Auditor {
   /** Takes over what an earlier daemon did not get to the database. */
   start(): void {
     for (const [key, entry] of this.options.journal.read()) this.pending.set(key, { entry, isDone: true });
-    if (this.pending.size > 0) this.storeAfter(0);
+    if (this.pending.size > 0) this.storing.after(0);
   }
 
   begun(request: FastifyRequest): void {
@@ -111,9 +115,7 @@ export class AuditTrail implements Auditor {
 
   /** Stores what there is. */
   async stop(): Promise<void> {
-    this.isStopped = true;
-    clearTimeout(this.timer);
-    await this.storing;
+    await this.storing.stop();
     await this.store();
     this.options.journal.close();
   }
@@ -143,7 +145,7 @@ export class AuditTrail implements Auditor {
     if (this.refusals.admits(entry)) return this.put(entry, true, key);
     this.pending.delete(key);
     // Storing also rewrites the journal: the request leaves it, and the count enters it.
-    this.storeAfter(GATHERED_MS);
+    this.storing.after(GATHERED_MS);
   }
 
   private put(entry: AuditEntry, isDone: boolean, key = this.nextKey()): void {
@@ -153,17 +155,7 @@ export class AuditTrail implements Auditor {
     } catch (error) {
       this.options.log.error({ err: error }, 'could not write to the audit journal; entries are lost if the daemon is killed now');
     }
-    if (isDone) this.storeAfter(GATHERED_MS);
-  }
-
-  private storeAfter(delayMs: number): void {
-    if (this.isStopped) return; // the next daemon finds it in the journal
-    this.timer ??= setTimeout(() => {
-      this.timer = undefined;
-      this.storing = this.store().finally(() => {
-        this.storing = undefined;
-      });
-    }, delayMs).unref();
+    if (isDone) this.storing.after(GATHERED_MS);
   }
 
   private async store(): Promise<void> {
@@ -180,19 +172,19 @@ export class AuditTrail implements Auditor {
     } catch (error) {
       if (!this.isFailing) this.options.log.warn({ err: error }, 'could not store audit records; retrying every 10 s');
       this.isFailing = true;
-      this.storeAfter(RETRIED_MS);
+      this.storing.after(RETRIED_MS);
     }
   }
 
   /** Removes what is older than `audit.retention`, and records that. */
   private async prune(): Promise<void> {
-    const now = Date.now();
+    const now = clock.nowMs();
     const retention = new ServerConfigValues(serverConfigNow(this.options.store)).text('audit.retention');
     const keptMs = (expiryAfter(new Date(now), retention)?.getTime() ?? Number.POSITIVE_INFINITY) - now;
     if (keptMs > now || now - this.prunedAtMs < Math.min(PRUNED_MS, keptMs)) return;
     this.prunedAtMs = now;
     const before = new Date(now - keptMs).toISOString();
-    while ((await this.pruneSome(before)) && !this.isStopped) await turn();
+    while ((await this.pruneSome(before)) && !this.storing.isStopped) await turn();
   }
 
   /** @returns Whether it removed any record. */

@@ -1,4 +1,5 @@
 import type { AuditEntry } from '@incus/api/access/audit.js';
+import { clock } from '../clock.js';
 
 /** So many refusals of one caller get a record of their own within the period, on each member. */
 export const REFUSALS_MAX = 100;
@@ -46,10 +47,10 @@ export class RefusalLimit {
   private beginCount(account: Account): NonNullable<Account['open']> {
     const open = { key: this.counts.newKey(), count: 0 };
     account.open = open;
-    setTimeout(() => {
+    clock.after(account.countAfterMs, () => {
       account.open = undefined;
       this.counts.finish(open.key);
-    }, account.countAfterMs).unref();
+    });
     account.countAfterMs *= 2;
     return open;
   }
@@ -59,7 +60,7 @@ export class RefusalLimit {
     if (known !== undefined) return known;
     const account: Account = { recorded: 0, countAfterMs: FIRST_COUNT_MS, open: undefined };
     this.accounts.set(caller, account);
-    setTimeout(() => this.accounts.delete(caller), PERIOD_MS).unref();
+    clock.after(PERIOD_MS, () => this.accounts.delete(caller));
     return account;
   }
 }

@@ -29,7 +29,7 @@ import { RepositoryPruner } from './upkeep/repository-pruner.js';
 import { RepositoryVerifier } from './upkeep/repository-verifier.js';
 import { SourceChecks } from './upkeep/source-checks.js';
 import { OperationsModule } from '../operations/operations.module.js';
-import { ClockOf, systemClock } from '../clock.js';
+import { ClockOf, clock } from '../clock.js';
 import { BackupDeletions } from './upkeep/backup-deletions.js';
 
 @Module({
@@ -61,7 +61,7 @@ import { BackupDeletions } from './upkeep/backup-deletions.js';
     SubjectHolds,
     Successor,
     TrialRestores,
-    { provide: ClockOf.token, useValue: systemClock },
+    { provide: ClockOf.token, useValue: clock },
   ],
 })
 export class BackupRepositoriesModule {}

@@ -11,7 +11,9 @@ import {
 } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
+import { clock } from '../clock.js';
 import { Log } from '../log.js';
+import { Loop } from '../loop.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { ServerCertificate } from '../member/certificate.js';
@@ -35,7 +37,10 @@ const SWEEP_MS = 60_000;
 export class CertificateTokens {
   /** Faces of tokens, by key of the token. */
   private readonly operations = new Map<number, Operation>();
-  private timer: NodeJS.Timeout | undefined;
+  private readonly sweeps = new Loop(
+    () => this.sweep(),
+    (err) => this.log.error({ err }, 'could not delete expired tokens'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -50,15 +55,11 @@ export class CertificateTokens {
   async start(): Promise<void> {
     await this.sweep();
     for (const token of this.store.readNow(listCertificateTokens)) this.show(undefined, token, FORGOTTEN_SECRET, requestOf(token));
-    this.timer = setInterval(
-      () => void this.sweep().catch((error: unknown) => this.log.error({ err: error }, 'could not delete expired tokens')),
-      SWEEP_MS,
-    );
-    this.timer.unref();
+    this.sweeps.every(SWEEP_MS);
   }
 
   stop(): void {
-    clearInterval(this.timer);
+    this.sweeps.cancel();
   }
 
   /** @throws Fault `invalid` when no client could reach us with it. */
@@ -118,7 +119,7 @@ export class CertificateTokens {
   }
 
   private async sweep(): Promise<void> {
-    const expiredIn = (view: View): CertificateToken[] => listCertificateTokens(view).filter((token) => isExpired(token, Date.now()));
+    const expiredIn = (view: View): CertificateToken[] => listCertificateTokens(view).filter((token) => isExpired(token, clock.nowMs()));
     if (this.store.readNow(expiredIn).length === 0) return;
     // The server may join a cluster before the transaction runs: another token has the same key there.
     const expired = await this.store.transaction(async (tx) => {

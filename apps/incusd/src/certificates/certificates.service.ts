@@ -18,6 +18,7 @@ import { demand, may } from '../access/authorizer.js';
 import { type ObjectRef, SERVER } from '../access/entitlements.js';
 import { TrustStore } from '../access/trust.js';
 import { keepLimited } from '../access/limited-keys.js';
+import { clock } from '../clock.js';
 import { requireJoinToken } from './join-token-check.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import type { Operation } from '../operations/operation.js';
@@ -68,7 +69,7 @@ export class CertificatesService {
     const type = certificateType(post.type);
     refuseIgnoredProjects(post);
     if (post.token) return this.tokens.issue(caller, post);
-    const certificate = post.certificate === '' ? ownCertificate(connection) : readBase64Certificate(post.certificate, Date.now());
+    const certificate = post.certificate === '' ? ownCertificate(connection) : readBase64Certificate(post.certificate, clock.nowMs());
     const { description, restricted } = post;
     await this.store.transaction(async (tx) => {
       const name = nameOf(post.name, certificate, connection);
@@ -96,7 +97,7 @@ export class CertificatesService {
     if (connection.certificate === undefined || !this.trust.canBeTrusted(own.fingerprint, connection.certificate))
       throw new Fault('forbidden', 'Client certificate is not signed by the CA of this server');
     const used = await this.store.transaction(async (tx) => {
-      const token = this.tokens.redeem(tx, shown.token.secret, Date.now());
+      const token = this.tokens.redeem(tx, shown.token.secret, clock.nowMs());
       const certificate = own;
       const content: CertificateContent = {
         fingerprint: certificate.fingerprint,
@@ -124,8 +125,8 @@ export class CertificatesService {
     shown: { readonly secret: string; readonly name: string },
     connection: ClientConnection,
   ): Promise<string> {
-    const { fingerprint } = post.certificate === '' ? ownCertificate(connection) : readBase64Certificate(post.certificate, Date.now());
-    await this.store.transaction(async (tx) => setApplicant(tx, requireJoinToken(tx, shown, Date.now()), fingerprint));
+    const { fingerprint } = post.certificate === '' ? ownCertificate(connection) : readBase64Certificate(post.certificate, clock.nowMs());
+    await this.store.transaction(async (tx) => setApplicant(tx, requireJoinToken(tx, shown, clock.nowMs()), fingerprint));
     return fingerprint;
   }
 
@@ -138,7 +139,7 @@ export class CertificatesService {
       refuseIgnoredProjects(put, current.projects);
       if (put.type !== current.type) throw invalid('The certificate type cannot be changed');
       const replaced =
-        put.certificate !== '' && put.certificate !== current.certificate ? readPemCertificate(put.certificate, Date.now()) : undefined;
+        put.certificate !== '' && put.certificate !== current.certificate ? readPemCertificate(put.certificate, clock.nowMs()) : undefined;
       await updateCertificate(tx, current, {
         fingerprint: replaced?.fingerprint ?? current.fingerprint,
         certificate: replaced?.pem ?? current.certificate,
@@ -149,7 +150,7 @@ export class CertificatesService {
         projects: put.projects ?? [],
       });
       if (this.trust.hasAuthority && replaced !== undefined && replaced.fingerprint !== current.fingerprint)
-        keepLimited(tx, current, Date.now());
+        keepLimited(tx, current, clock.nowMs());
       tx.emit(certificateEvent(caller, 'certificate-updated', current.fingerprint));
     });
   }
@@ -159,7 +160,7 @@ export class CertificatesService {
     await this.store.transaction(async (tx) => {
       const certificate = getCertificate(tx, prefix);
       await deleteCertificate(tx, certificate.id);
-      if (this.trust.hasAuthority) keepLimited(tx, certificate, Date.now());
+      if (this.trust.hasAuthority) keepLimited(tx, certificate, clock.nowMs());
       tx.emit(certificateEvent(caller, 'certificate-deleted', certificate.fingerprint));
     });
   }
@@ -201,7 +202,7 @@ function checkOwnChange(caller: Caller, current: CertificateRecord, put: Certifi
 function ownCertificate(connection: ClientConnection): ClientCertificate {
   if (!connection.isTls) throw invalid("Can't use TLS data on non-TLS link");
   if (connection.certificate === undefined) throw invalid('No client certificate provided');
-  return readCertificate(connection.certificate, Date.now());
+  return readCertificate(connection.certificate, clock.nowMs());
 }
 
 function nameOf(asked: string, certificate: ClientCertificate, connection: ClientConnection): string {

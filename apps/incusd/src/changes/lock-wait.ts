@@ -1,5 +1,6 @@
 import type { Fault } from '@incus/base/fault.js';
 import type { LockWait } from '@incus/base/locks.js';
+import { clock } from '../clock.js';
 
 /** Most changes are shorter than this. A stop, a move or a backup may take minutes or hours. */
 export const LOCK_TIMEOUT_MS = 5_000;
@@ -19,7 +20,7 @@ export const lockWait =
       if (fault === undefined) timer?.refresh();
       else giveUp(fault);
     };
-    const timer = timeoutMs === undefined ? undefined : setTimeout(expire, timeoutMs);
+    const timer = timeoutMs === undefined ? undefined : clock.after(timeoutMs, expire);
     const cancel = (): void => giveUp(signal?.reason);
     if (signal?.aborted === true) queueMicrotask(cancel);
     signal?.addEventListener('abort', cancel);

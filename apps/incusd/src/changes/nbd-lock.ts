@@ -1,5 +1,5 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { conflict, type Fault } from '@incus/base/fault.js';
+import { within } from '../deadline.js';
 
 /** A client may have disconnected just before its next request, and the news may still be on its way from another member. */
 const GRACE_MS = 500;
@@ -44,7 +44,7 @@ export class NbdLock {
   async requireReleased(urgent?: string): Promise<void> {
     const { subject, reader } = this;
     const waitMs = reader === undefined ? GRACE_MS : urgent === undefined ? READER_WAIT_MS : INTERRUPT_AFTER_MS;
-    await Promise.race([this.released, pause(waitMs)]);
+    await within(waitMs, this.released);
     if (this.isEnding) return this.released;
     if (reader === undefined) throw conflict(`${subject} is in use by an NBD client. Disconnect the client first`);
     if (urgent === undefined) throw conflict(`${subject} is being read by "${reader.name}". Retry when that has ended, or cancel it`);

@@ -8,6 +8,7 @@ import { exportDatabase } from '@incus/db/export/replica-file.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import { readMemberIn } from '@incus/db/transfer/member-content-file.js';
 import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
+import { clock } from '../clock.js';
 import { beginLog } from '../cluster/log/member-log.js';
 import { keptDatabase } from '../cluster/members/kept-content.js';
 import { leaveNotices } from '../cluster/members/settings-notices.js';
@@ -39,7 +40,7 @@ async function removalIn(paths: MemberPaths): Promise<{ readonly stopped?: strin
 export async function leaveCluster(paths: MemberPaths, options: LeaveOptions, terminal: Terminal): Promise<number> {
   await refuseRunning(paths);
   const { stopped, farewell } = await removalIn(paths);
-  const member = OfflineMember.open(paths.localDatabase, Date.now());
+  const member = OfflineMember.open(paths.localDatabase, clock.nowMs());
   try {
     if (member.address === undefined) throw new Fault('precondition', 'This server is not clustered');
     if (stopped === undefined && !options.isForced)
@@ -78,7 +79,7 @@ async function whatIsLost(paths: MemberPaths): Promise<string[]> {
   const identity = await loadCertificate({ certificate: paths.serverCertificate, key: paths.serverKey });
   if (identity === undefined || !existsSync(keptDatabase(paths))) return [];
   try {
-    const settings = readMemberIn(keptDatabase(paths), identity.fingerprint, Date.now(), settingsOfMember);
+    const settings = readMemberIn(keptDatabase(paths), identity.fingerprint, clock.nowMs(), settingsOfMember);
     return settings === undefined ? [] : leaveNotices(settings);
   } catch (error) {
     return [`Could not read the settings and roles of this member: ${messageOf(error)}`];

@@ -2,6 +2,7 @@ import { connect } from 'node:tls';
 import { Fault } from '@incus/base/fault.js';
 import { parseHostPort } from '@incus/base/host-port.js';
 import { peerFingerprint, TLS_VERSION } from '@incus/cluster/runtime/transport/certificates.js';
+import { within } from '../deadline.js';
 import type { Position } from '../member/internal-calls.js';
 import { MemberClient } from '../member/member-client.js';
 import { clusterFiles, loadCertificate } from '../member/certificate.js';
@@ -48,22 +49,14 @@ export async function lookFor(paths: MemberPaths, members: readonly OtherMember[
 
 /** A daemon that waits for a majority serves no API yet: what shows that it runs is its part of the log. */
 function lifeSignOf({ raftAddress, fingerprint }: OtherMember): Promise<LifeSign> {
-  return new Promise((resolve) => {
-    const socket = connect({
-      ...parseHostPort(raftAddress),
-      rejectUnauthorized: false,
-      minVersion: TLS_VERSION,
-      ALPNProtocols: ['h2'],
-    });
-    const is = (sign: LifeSign): void => {
-      clearTimeout(timer);
-      socket.destroy();
-      resolve(sign);
-    };
-    const timer = setTimeout(() => is('silent'), ASK_MS);
+  const socket = connect({ ...parseHostPort(raftAddress), rejectUnauthorized: false, minVersion: TLS_VERSION, ALPNProtocols: ['h2'] });
+  const sign = new Promise<LifeSign>((is) => {
     socket.once('secureConnect', () => is(fingerprint === undefined || peerFingerprint(socket) === fingerprint ? 'runs' : 'silent'));
     socket.on('error', (error: NodeJS.ErrnoException) => is(error.code === 'ECONNREFUSED' ? 'stopped' : 'silent'));
   });
+  return within(ASK_MS, sign)
+    .then((found) => found ?? 'silent')
+    .finally(() => socket.destroy());
 }
 
 async function positionOf(paths: MemberPaths, { address }: OtherMember): Promise<Position | undefined> {

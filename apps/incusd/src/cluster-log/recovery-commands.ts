@@ -12,6 +12,7 @@ import { recordedIndexIn } from '@incus/db/export/replica-file.js';
 import type { RaftMove, RaftNode } from '@incus/db/local/local-store.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import { runAtTerminal } from '@incus/drivers/host/programs/interactive.js';
+import { clock } from '../clock.js';
 import { isOnEtcd } from '../cluster/log/etcd-engine.js';
 import { logAddressFor } from '../cluster/log/member-log.js';
 import { internalRequest, type InternalRequest } from '../member/internal-calls.js';
@@ -76,7 +77,7 @@ export function listDatabase(paths: MemberPaths, format: string, terminal: Termi
 /** Gives members other addresses. To be done alike on all of them, and before any of them is started. */
 export async function editMembers(paths: MemberPaths, options: { readonly isDryRun: boolean }, terminal: Terminal): Promise<number> {
   await refuseRunning(paths);
-  const member = OfflineMember.open(paths.localDatabase, Date.now());
+  const member = OfflineMember.open(paths.localDatabase, clock.nowMs());
   try {
     const own = member.address;
     if (own === undefined)
@@ -168,7 +169,7 @@ export async function refuseRunning({ socket }: Pick<MemberPaths, 'socket'>): Pr
 }
 
 export function withMember<T>({ localDatabase }: MemberPaths, work: (member: OfflineMember) => T): T {
-  const member = OfflineMember.open(localDatabase, Date.now());
+  const member = OfflineMember.open(localDatabase, clock.nowMs());
   try {
     return work(member);
   } finally {

@@ -9,6 +9,7 @@ import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import { type ExportedDatabase, type ExportedMember, readExported, restoreReplica } from '@incus/db/export/restored-file.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import type { GivenUp } from '@incus/db/local/local-store.js';
+import { clock } from '../clock.js';
 import { logAddressFor } from '../cluster/log/member-log.js';
 import { loadCertificate, type ServerCertificate } from '../member/certificate.js';
 import { lookFor, namesOf, type OtherMember, refusal, refuseSilence } from './other-members.js';
@@ -144,7 +145,7 @@ export async function continueFrom(
     { isDetachedFromOvn },
   );
   if (isClustered) await restoreClusterCertificate(paths, exported);
-  const local = OfflineMember.open(paths.localDatabase, Date.now());
+  const local = OfflineMember.open(paths.localDatabase, clock.nowMs());
   try {
     local.begin({ folder, listen: raftAddress }, isClustered ? self.address : '', givenUp);
   } catch (error) {

@@ -1,5 +1,5 @@
 import { Module } from '@nestjs/common';
-import { ClockOf, systemClock } from '../clock.js';
+import { ClockOf, clock } from '../clock.js';
 import { ClusterModule } from '../cluster/cluster.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
@@ -31,7 +31,7 @@ import { ShutdownEvacuation } from './shutdown-evacuation.js';
     Rebalancer,
     RebalanceScheduler,
     ShutdownEvacuation,
-    { provide: ClockOf.token, useValue: systemClock },
+    { provide: ClockOf.token, useValue: clock },
   ],
   exports: [EvacuationService, Handovers, MovableInstances, PlanRunner, RebalanceScheduler],
 })

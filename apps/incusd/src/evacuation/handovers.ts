@@ -5,6 +5,7 @@ import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import type { Handover, Receipt } from '@incus/drivers/storage/contract/handover.js';
 import type { InstancePlan } from '@incus/scheduler/evacuation.js';
+import { clock } from '../clock.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
@@ -73,7 +74,7 @@ export class Handovers {
     const handover = instance && (await this.volumes.prepareHandover(this.specs.volumeOf(instance)));
     if (handover === undefined) return;
     this.cancel(id);
-    this.prepared.set(id, { handover, timer: setTimeout(() => this.cancel(id), PREPARED_MS).unref() });
+    this.prepared.set(id, { handover, timer: clock.after(PREPARED_MS, () => this.cancel(id)) });
   }
 
   /** At the target. It first waits for the source to let go, because each attempt to take a lock starts a program. */

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { within } from '../deadline.js';
 import { Log } from '../log.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -30,8 +30,7 @@ export class ShutdownEvacuation {
   /** Never rejects, and waits for `core.shutdown_timeout` at most: the shutdown stops the instances that are left. */
   async run(): Promise<void> {
     this.log.info('evacuating this member before the shutdown');
-    const late = pause(this.config.shutdownPatienceMs, 'core.shutdown_timeout has passed', { ref: false });
-    const reason = await Promise.race([this.evacuate().catch(messageOf), late]);
+    const reason = (await within(this.config.shutdownPatienceMs, this.evacuate().catch(messageOf))) ?? 'core.shutdown_timeout has passed';
     if (reason !== '') this.log.warn({ reason }, 'could not evacuate this member; shutting down');
   }
 

@@ -4,6 +4,7 @@ import type { Operation } from '@incus/api/server/operation.js';
 import type { AnnouncedEvent, Commit, CommittedEvent } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT, projectQuery, type Caller } from '../access/caller.js';
 import { withoutSecretMetadata } from '../access/operation-rights.js';
+import { clock } from '../clock.js';
 import { port } from '../port.js';
 
 export interface Subscription {
@@ -82,7 +83,7 @@ export class EventHub {
    * told live only, and have no revision: a copy of ten thousand files would be as many rows on every member, for good.
    */
   lifecycle({ project, lifecycle }: AnnouncedEvent): void {
-    if (this.subscriptions.size > 0) this.spread(eventOf({ project, lifecycle, atMs: Date.now(), location: this.location() }));
+    if (this.subscriptions.size > 0) this.spread(eventOf({ project, lifecycle, atMs: clock.nowMs(), location: this.location() }));
   }
 
   /** What happened on another member. Nothing in it says what is confidential: tokens are, whoever may be meant. */

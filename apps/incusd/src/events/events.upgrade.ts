@@ -7,6 +7,7 @@ import { may } from '../access/authorizer.js';
 import { projectObject, SERVER } from '../access/entitlements.js';
 import { ownerNameOf } from '../access/operation-rights.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { clock } from '../clock.js';
 import type { UpgradeRoute } from '../http/upgrades.js';
 import { refuseProjectOfAll } from '../http/request.js';
 import { type EventHub, missedEvents, type Subscription } from './event-hub.js';
@@ -100,9 +101,8 @@ function sinceOf(query: URLSearchParams): Revision | undefined {
 
 /** Pings a websocket until it closes; the returned function ends it early. */
 export function keepAlive(socket: WebSocket): () => void {
-  const timer = setInterval(() => {
+  const timer = clock.every(PING_INTERVAL_MS, () => {
     if (socket.readyState === socket.OPEN) socket.ping('keepalive');
-  }, PING_INTERVAL_MS);
-  timer.unref();
+  });
   return () => clearInterval(timer);
 }

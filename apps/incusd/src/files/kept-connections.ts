@@ -1,4 +1,5 @@
 import type { SftpClient } from '@incus/client/sftp-client.js';
+import { clock } from '../clock.js';
 
 const KEPT_MS = 5_000;
 /** Each is a process: whoever visits a thousand instances leaves none behind. */
@@ -33,6 +34,6 @@ export class KeptConnections {
 
   private give(id: number, client: SftpClient): void {
     if (this.kept.has(id) || this.kept.size >= KEPT_MAX) return client.close();
-    this.kept.set(id, { client, timer: setTimeout(() => this.close(id), KEPT_MS).unref() });
+    this.kept.set(id, { client, timer: clock.after(KEPT_MS, () => this.close(id)) });
   }
 }

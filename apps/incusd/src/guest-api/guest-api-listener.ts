@@ -2,14 +2,13 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { WebSocketServer } from 'ws';
 import type { Clock } from '@incus/base/clock.js';
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { canRecognizeGuests, type Guest } from '@incus/drivers/instance/capabilities/guest-connections.js';
-import { ClockOf } from '../clock.js';
+import { clock, ClockOf } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { keepAlive } from '../events/events.upgrade.js';
 import { receiveJson, requireBody } from '../http/body.js';
@@ -140,7 +139,7 @@ export class GuestApiListener {
     const guest = this.guests.get(socket);
     const waitMs = this.allowances.request(guest?.instanceId ?? STRANGERS);
     if (waitMs === undefined) throw new Fault('too-many', 'Too many requests to the guest API; try again later');
-    if (waitMs > 0) await pause(waitMs);
+    if (waitMs > 0) await clock.sleep(waitMs);
     if (guest === undefined || this.runtime.handle(guest.instanceId)?.pid !== guest.initPid)
       throw new Fault('internal', 'pid not in container?');
     if (!guest.isRoot) throw new Fault('unauthenticated', 'Access denied for non-root user');

@@ -1,6 +1,5 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
@@ -8,7 +7,7 @@ import { syncEnvelope } from '@incus/api/values/envelope.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { canConnectGuests } from '@incus/drivers/instance/capabilities/guest-connections.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { ClockOf } from '../clock.js';
+import { clock, ClockOf } from '../clock.js';
 import { receiveJson, requireBody } from '../http/body.js';
 import { answerFor, errorBody } from '../http/fault.filter.js';
 import { GuestEvents } from '../instances/guest/guest-events.js';
@@ -127,7 +126,7 @@ export class MachineApi {
     const id = this.instanceIds.get(connection) ?? 0;
     const waitMs = this.allowances.request(id);
     if (waitMs === undefined) throw new Fault('too-many', 'Too many requests to the guest API; try again later');
-    if (waitMs > 0) await pause(waitMs);
+    if (waitMs > 0) await clock.sleep(waitMs);
     return this.api.instance(id);
   }
 

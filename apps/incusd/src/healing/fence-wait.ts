@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { setTimeout as pause } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type FenceRecord, findFence, findLeaseMs, putFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { StoreOf } from '../store.port.js';
 import { fencedByMs } from './terms.js';
 
@@ -37,7 +37,7 @@ export class FenceWait {
     );
     onWait(fencedByMs(leaseMs));
     try {
-      await pause(fencedByMs(leaseMs), undefined, { signal: AbortSignal.any([signal, lifted.signal]) });
+      await clock.sleep(fencedByMs(leaseMs), AbortSignal.any([signal, lifted.signal]));
       return fence;
     } catch (error) {
       throw lifted.signal.aborted

@@ -15,8 +15,9 @@ import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.r
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { type InstancePlan, withStartProtection } from '@incus/scheduler/evacuation.js';
+import { Loop } from '../loop.js';
 import { type Peers, PeersOf } from '../member/peers.js';
-import { everyRound } from '../member/rounds.js';
+import { rounds } from '../member/rounds.js';
 import { MovableInstances } from '../evacuation/movable-instances.js';
 import { PlanRunner } from '../evacuation/plan-runner.js';
 import { lifecycleEvent } from '../events/event-hub.js';
@@ -44,8 +45,10 @@ export class HealingService {
   /** Fences and when they were certainly there, by token; milliseconds of `performance.now`, as all times here. */
   private readonly fencedSince = new Map<string, number>();
   private readonly nextTry = new Map<number, number>();
-  private endRounds = (): void => undefined;
-  private current: Promise<void> | undefined;
+  private readonly loop = new Loop(
+    () => this.round(),
+    (err) => this.log.warn({ err }, 'could not heal the cluster; retrying'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -59,20 +62,11 @@ export class HealingService {
   ) {}
 
   start(): void {
-    this.endRounds = everyRound(
-      () => this.store.log,
-      ROUND_MS,
-      () => {
-        this.current ??= this.round()
-          .catch((error: unknown) => this.log.warn({ err: error }, 'could not heal the cluster; retrying'))
-          .finally(() => (this.current = undefined));
-      },
-    );
+    this.loop.every(rounds(this.store, ROUND_MS));
   }
 
   async stop(): Promise<void> {
-    this.endRounds();
-    await this.current;
+    await this.loop.stop();
   }
 
   private async round(): Promise<void> {

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { findFence, findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
@@ -6,6 +5,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
+import { Loop } from '../loop.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 
@@ -18,8 +18,10 @@ const EVERY_MS = 500;
 @Injectable()
 export class LeaseKeeper {
   private readonly lease: MemberLease;
-  private readonly relieved = new AbortController();
-  private rounds: Promise<void> = Promise.resolve();
+  private readonly rounds = new Loop(
+    () => this.keep(),
+    (err) => this.log.error({ err }, 'could not renew the lease of this member'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -31,13 +33,12 @@ export class LeaseKeeper {
   }
 
   start(): void {
-    this.rounds = this.keep();
+    void this.rounds.now();
   }
 
   /** Call before `LeaseRenewer` starts. */
-  async relieve(): Promise<void> {
-    this.relieved.abort();
-    await this.rounds;
+  relieve(): Promise<void> {
+    return this.rounds.stop();
   }
 
   async stop(): Promise<void> {
@@ -46,11 +47,9 @@ export class LeaseKeeper {
   }
 
   private async keep(): Promise<void> {
-    const { signal } = this.relieved;
-    while (!signal.aborted && this.lease.current?.state === 'held') {
-      await this.extend();
-      await pause(EVERY_MS, undefined, { signal }).catch(() => undefined);
-    }
+    if (this.lease.current?.state !== 'held') return;
+    await this.extend();
+    this.rounds.after(EVERY_MS);
   }
 
   private async extend(): Promise<void> {

@@ -1,10 +1,11 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { type FenceRecord, findFence, findLeaseMs, liftFence, putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
+import { clock } from '../clock.js';
+import { until } from '../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { pauseForRound } from '../member/rounds.js';
 import { Settings } from '../config/settings.js';
@@ -62,7 +63,7 @@ export class LeaseRenewer {
     for (const deadline = performance.now() + START_MS; performance.now() < deadline; ) {
       const pauseMs = await this.round();
       if (this.lease.current?.state !== 'expired') break;
-      await pause(Math.min(pauseMs ?? 100, 100));
+      await clock.sleep(Math.min(pauseMs ?? 100, 100));
     }
     this.rounds = this.goOn();
   }
@@ -75,8 +76,7 @@ export class LeaseRenewer {
   private async renewed(signal: AbortSignal): Promise<void> {
     const isHeld = (lease = this.lease.current): boolean =>
       lease === undefined || (lease.state === 'held' && lease.epoch === this.runtime.leaseEpoch);
-    for (const deadline = performance.now() + RENEWED_MS; !isHeld() && performance.now() < deadline; )
-      await pause(RENEWED_LOOK_MS, undefined, { signal });
+    await until(isHeld, RENEWED_MS, RENEWED_LOOK_MS, signal);
   }
 
   private async goOn(): Promise<void> {
@@ -84,7 +84,7 @@ export class LeaseRenewer {
     while (!signal.aborted) {
       const againMs = await this.round();
       if (againMs === undefined) await pauseForRound(this.store.log, IDLE_MS, signal);
-      else await pause(againMs, undefined, { signal }).catch(() => undefined);
+      else await clock.sleep(againMs, signal).catch(() => undefined);
     }
   }
 

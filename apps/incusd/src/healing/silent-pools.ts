@@ -12,8 +12,9 @@ import { rootPool } from '../instances/core/device-selectors.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { requireMovePlacement } from '../instances/core/placement-rules.js';
 import { Log } from '../log.js';
+import { Loop } from '../loop.js';
 import { type Peers, PeersOf } from '../member/peers.js';
-import { everyRound } from '../member/rounds.js';
+import { rounds } from '../member/rounds.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { ServerConfigService } from '../server/server-config.service.js';
 import { KnownPools } from '../storage/pools/known-pools.js';
@@ -36,8 +37,10 @@ export class SilentPools {
   /** By pool, in milliseconds of `performance.now`. */
   private readonly silentSince = new Map<string, number>();
   private readonly stopped = new AbortController();
-  private endRounds = (): void => undefined;
-  private current: Promise<void> | undefined;
+  private readonly loop = new Loop(
+    () => this.round(),
+    (err) => this.log.warn({ err }, 'could not move instances away from a silent pool; retrying'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -53,18 +56,12 @@ export class SilentPools {
   ) {}
 
   start(): void {
-    const round = (): void => {
-      this.current ??= this.round()
-        .catch((error: unknown) => this.log.warn({ err: error }, 'could not move instances away from a silent pool; retrying'))
-        .finally(() => (this.current = undefined));
-    };
-    this.endRounds = everyRound(() => this.store.log, ROUND_MS, round);
+    this.loop.every(rounds(this.store, ROUND_MS));
   }
 
   async stop(): Promise<void> {
-    this.endRounds();
     this.stopped.abort();
-    await this.current;
+    await this.loop.stop();
   }
 
   async answers(pool: string): Promise<boolean> {

@@ -50,7 +50,7 @@ export class VolumeSurrender {
 
   start(): void {
     this.endRounds = everyRound(
-      () => this.store.log,
+      this.store,
       ROUND_MS,
       () => void this.round().catch((error: unknown) => this.log.error({ err: error }, 'could not list the locked volumes of this member')),
     );

@@ -3,6 +3,7 @@ import type { HealthReport } from '@incus/api/cluster/health.js';
 import { storedBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { listWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { layoutOf } from '../instances/core/placement-rules.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -31,7 +32,7 @@ export class HealthService {
     const { commit } = store.log.status();
     const members = await this.survey.read();
     return judge({
-      nowMs: Date.now(),
+      nowMs: clock.nowMs(),
       self: thisMember.isClustered ? thisMember.name : '',
       directory: this.settings.paths.dir,
       faultTolerance: faultTolerance(store.log.status(), nodesNow(store)),
@@ -39,11 +40,11 @@ export class HealthService {
       commit,
       isFinalized: store.schemaVersion >= store.newestSchema,
       members,
-      replication: store.readNow((view) => describeAll(view, Date.now())),
+      replication: store.readNow((view) => describeAll(view, clock.nowMs())),
       breaches: store.readNow((view) => layoutOf(view)).breaches(),
       credentials: this.credentials.read(),
       warnings: store.readNow((view) => listWarnings(view, undefined)).filter(({ status }) => status === 'new'),
-      repositoryBackups: store.readNow((view) => backupFacts(view, Date.now(), thisMember.isClustered)),
+      repositoryBackups: store.readNow((view) => backupFacts(view, clock.nowMs(), thisMember.isClustered)),
       backups: store.readNow(storedBackups),
     });
   }

@@ -1,5 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import { libc } from '@incus/drivers/host/libc.js';
+import { clock } from '../clock.js';
 import { errorBody } from './fault.filter.js';
 
 /** An ordinary start is over by then. */
@@ -19,7 +20,7 @@ export class EarlyAnswers {
     private readonly message: () => string,
     patienceMs = PATIENCE_MS,
   ) {
-    if (handed !== undefined) this.timer = setTimeout(() => this.open(handed), patienceMs).unref();
+    if (handed !== undefined) this.timer = clock.after(patienceMs, () => this.open(handed));
   }
 
   private open(handed: number): void {

@@ -2,6 +2,7 @@ import type { Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { listItems } from '@incus/api/values/go-text.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { clock } from '../clock.js';
 import type { ServerConfig } from './cross-site.js';
 
 /**
@@ -100,7 +101,7 @@ export function acceptProxies(server: TlsServer, isTrusted: (address: string) =>
 function hearProxy(socket: Socket, proceed: () => void): void {
   let said: Buffer = Buffer.alloc(0);
   const giveUp = (): void => void socket.destroy();
-  const timer = setTimeout(giveUp, HEADER_MS_MAX);
+  const timer = clock.after(HEADER_MS_MAX, giveUp);
   socket.once('close', () => clearTimeout(timer));
   const hear = (chunk: Buffer): void => {
     said = Buffer.concat([said, chunk]);

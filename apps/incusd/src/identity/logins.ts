@@ -13,6 +13,7 @@ import { oidcSettings } from '../access/oidc-settings.js';
 import { openFgaSettings } from '../access/openfga/openfga-settings.js';
 import { sendsOidcToOpenFga } from '../access/route-settings.js';
 import type { TrustStore } from '../access/trust.js';
+import { clock } from '../clock.js';
 import { serviceClient } from '../config/outgoing-calls.js';
 import { fingerprintOf, forwardedNames } from '../http/identify.js';
 import { clientAddress } from '../http/proxy-protocol.js';
@@ -58,7 +59,7 @@ export class Logins implements Credentials {
     private readonly trust: TrustStore,
     private readonly browsers: BrowserLogins,
     private readonly log: Log,
-    private readonly nowMs: () => number = Date.now,
+    private readonly nowMs: () => number = clock.nowMs,
   ) {
     this.keyTokens = new KeyTokens(store, new Verified(nowMs), nowMs);
     this.tokens = new TokenHolders(store, trust.groups, log, nowMs);
@@ -183,7 +184,7 @@ export class Logins implements Credentials {
     const tokens = issuer.refresh(token);
     this.refreshed.set(key, tokens);
     tokens.catch(() => this.refreshed.delete(key));
-    setTimeout(() => this.refreshed.delete(key), REFRESHED_FOR_MS).unref();
+    clock.after(REFRESHED_FOR_MS, () => this.refreshed.delete(key));
     return tokens;
   }
 

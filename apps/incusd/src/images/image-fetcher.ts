@@ -10,6 +10,7 @@ import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { isWitness, witnessHoldsNo } from '@incus/db/repositories/cluster/witnesses.js';
+import { Loop } from '../loop.js';
 import { internalRequest } from '../member/internal-calls.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { Log } from '../log.js';
@@ -33,7 +34,10 @@ const SILENCE_MS = 30_000;
 @Injectable()
 export class ImageFetcher {
   private unwatch: (() => void) | undefined;
-  private turn: Promise<void> = Promise.resolve();
+  private readonly removals = new Loop(
+    () => this.removeGone(),
+    (err) => this.log.error({ err }, 'could not look for deleted images; the next change of an image retries it'),
+  );
   private kept: ReadonlySet<string> = new Set();
 
   constructor(
@@ -48,12 +52,12 @@ export class ImageFetcher {
   start(): void {
     this.kept = this.own();
     const concerns = (commit: Commit): boolean => commit.changes.some(({ table }) => table === 'images' || table === 'images_nodes');
-    this.unwatch = this.store.watch((commit) => void (concerns(commit) && this.follow()));
+    this.unwatch = this.store.watch((commit) => void (concerns(commit) && void this.removals.now()));
   }
 
   async stop(): Promise<void> {
     this.unwatch?.();
-    await this.turn;
+    await this.removals.stop();
   }
 
   /** The files on this member, fetched from another one when need be. @throws Fault `unavailable` when nobody can give them. */
@@ -111,20 +115,12 @@ export class ImageFetcher {
   async settle(fingerprint: string): Promise<void> {
     // This member may not have heard of it yet.
     await this.store.read(() => undefined);
-    await this.turn;
+    await this.removals.now();
     await this.remove(fingerprint);
   }
 
   private own(): ReadonlySet<string> {
     return this.store.readNow((view) => new Set(imageFingerprintsOnMember(view, this.memberName())));
-  }
-
-  private follow(): void {
-    this.turn = this.turn
-      .then(() => this.removeGone())
-      .catch((error: unknown) =>
-        this.log.error({ err: error }, 'could not look for deleted images; the next change of an image retries it'),
-      );
   }
 
   private async removeGone(): Promise<void> {

@@ -4,6 +4,7 @@ import { listImageFingerprints, membersOfImage } from '@incus/db/repositories/im
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { Loop } from '../loop.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Log } from '../log.js';
@@ -22,12 +23,12 @@ const FETCH_MS = 30 * 60_000;
  */
 @Injectable()
 export class ImageReplication {
-  private timer: NodeJS.Timeout | undefined;
-  private again: NodeJS.Timeout | undefined;
+  private readonly passes = new Loop(
+    () => this.pass(),
+    (err) => this.log.error({ err }, 'could not copy images to other members'),
+  );
   private unwatch: (() => void) | undefined;
-  private running: Promise<void> = Promise.resolve();
-  private isWanted = false;
-  private isStopped = false;
+  private retries = 0;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -37,19 +38,17 @@ export class ImageReplication {
   ) {}
 
   start(): void {
-    this.timer = setInterval(() => this.lookSoon(), HOUR_MS);
-    this.timer.unref();
+    this.passes.every(HOUR_MS);
     this.unwatch = this.store.watch((commit) => {
-      if (commit.changes.some(({ table }) => table === 'nodes' || table === 'config')) this.lookSoon();
+      if (!commit.changes.some(({ table }) => table === 'nodes' || table === 'config')) return;
+      this.retries = 0;
+      void this.passes.now();
     });
   }
 
   async stop(): Promise<void> {
-    this.isStopped = true;
     this.unwatch?.();
-    clearInterval(this.timer);
-    clearTimeout(this.again);
-    await this.running;
+    await this.passes.stop();
   }
 
   /** Resolves when enough members have the image, or those that are missing cannot get it now. */
@@ -75,28 +74,22 @@ export class ImageReplication {
   }
 
   /** The leader looks: one is enough. */
-  private lookSoon(attempt = 0): void {
-    if (this.isWanted || this.isStopped || !this.thisMember.isClustered) return;
-    this.isWanted = true;
-    this.running = this.running.then(async () => {
-      this.isWanted = false;
-      if (this.isStopped || this.store.log.status().role !== 'leader') return;
-      const isComplete = await this.look().catch((error: unknown) => {
-        this.log.error({ err: error }, 'could not copy images to other members');
-        return false;
-      });
-      if (isComplete || attempt >= ATTEMPTS_MAX || this.isStopped) return;
-      clearTimeout(this.again);
-      this.again = setTimeout(() => this.lookSoon(attempt + 1), AGAIN_MS);
-      this.again.unref();
-    });
+  private async pass(): Promise<void> {
+    if (!this.thisMember.isClustered || this.store.log.status().role !== 'leader') return;
+    let isComplete = false;
+    try {
+      isComplete = await this.look();
+    } finally {
+      this.retries = isComplete || this.retries >= ATTEMPTS_MAX ? 0 : this.retries + 1;
+      if (this.retries > 0) this.passes.after(AGAIN_MS);
+    }
   }
 
   private async look(): Promise<boolean> {
     const images = this.store.readNow((view) => listImageFingerprints(view, { project: undefined }));
     let isComplete = true;
     for (const fingerprint of new Set(images.map((image) => image.fingerprint))) {
-      if (this.isStopped) return true;
+      if (this.passes.isStopped) return true;
       isComplete = (await this.spread(fingerprint)) && isComplete;
     }
     return isComplete;

@@ -1,11 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, messageOf } from '@incus/base/fault.js';
+import { Fault } from '@incus/base/fault.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { imageFingerprintsOnMember, type ImageRecord, listImages } from '@incus/db/repositories/images/images.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { Log } from '../log.js';
+import { Loop } from '../loop.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';
 import { ImageFileStore } from './image-files.js';
@@ -16,9 +18,12 @@ const DAY_MS = 24 * 3600 * 1000;
 /** Removes leftovers of a crash at the start, and expired cached images daily and after a change of `images.remote_cache_expiry`. */
 @Injectable()
 export class ImageSweeper {
-  private timer: NodeJS.Timeout | undefined;
+  private readonly sweeps = new Loop(
+    // One member of a cluster is enough.
+    () => this.store.log.status().role === 'leader' && this.expire(clock.nowMs()),
+    (err) => this.log.error({ err }, 'could not delete expired images'),
+  );
   private unwatch: (() => void) | undefined;
-  private running: Promise<void> = Promise.resolve();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -38,12 +43,11 @@ export class ImageSweeper {
       // The files may be on a volume whose pool is not available yet; the daemon must start without them.
       this.log.error({ err: error }, 'could not remove leftover image files; the next start retries it');
     }
-    this.timer = setInterval(() => this.expireInBackground(), DAY_MS);
-    this.timer.unref();
+    this.sweeps.every(DAY_MS);
     let days = this.daysKept();
     this.unwatch = this.store.watch((commit) => {
       if (!commit.changes.some(({ table }) => table === 'config') || days === (days = this.daysKept())) return;
-      this.expireInBackground();
+      void this.sweeps.now();
     });
   }
 
@@ -53,20 +57,7 @@ export class ImageSweeper {
 
   async stop(): Promise<void> {
     this.unwatch?.();
-    clearInterval(this.timer);
-    await this.running;
-  }
-
-  private expireInBackground(): void {
-    this.running = this.running.then(async () => {
-      // One member of a cluster is enough.
-      if (this.store.log.status().role !== 'leader') return;
-      try {
-        await this.expire(Date.now());
-      } catch (error) {
-        this.log.error({ err: error }, `could not delete expired images: ${messageOf(error)}`);
-      }
-    });
+    await this.sweeps.stop();
   }
 
   /** Removes cached images unused for `images.remote_cache_expiry` days, of the project or else of the server; 0 keeps them. */

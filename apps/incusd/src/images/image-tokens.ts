@@ -2,6 +2,7 @@ import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import type { ImageAlias } from '@incus/api/images/image.js';
 import { type Caller, link } from '../access/caller.js';
+import { clock } from '../clock.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
@@ -85,7 +86,7 @@ export class ImageTokens {
   private keep(token: Token): void {
     this.tokens.add(token);
     const forget = (): void => void this.tokens.delete(token);
-    void token.operation.done.then(() => setTimeout(forget, KEPT_AFTER_USE_MS).unref());
+    void token.operation.done.then(() => clock.after(KEPT_AFTER_USE_MS, forget));
   }
 }
 

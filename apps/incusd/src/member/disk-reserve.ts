@@ -4,6 +4,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import type { Store } from '@incus/db/store/store.js';
 import { allocateAhead, PIECE_BYTES, ReservedSpace } from '@incus/drivers/host/files/reserved-space.js';
 import { writeInPlace } from '@incus/drivers/host/files/write-in-place.js';
+import { clock } from '../clock.js';
 import type { Log } from '../log.js';
 import { port } from '../port.js';
 
@@ -62,7 +63,7 @@ export class DiskReserve {
   async opening<T>(open: () => T | Promise<T>): Promise<T> {
     const endUse = this.use({ isWaiting: true, acceptWhileFull: () => undefined });
     const complain = (): void => void (this.isDiskFull && this.log.error('the start waits for disk space: delete some files'));
-    const complaining = setInterval(complain, COMPLAINT_MS).unref();
+    const complaining = clock.every(COMPLAINT_MS, complain);
     this.makeRoom();
     try {
       return await open();
@@ -105,7 +106,7 @@ export class DiskReserve {
     if (this.users === 0 || (isForAdmin && !this.isAdminUsing)) this.floorBytes = floorBytes;
     this.isAdminUsing = isForAdmin || (this.users > 0 && this.isAdminUsing);
     if (this.users++ === 0) {
-      this.timer = setInterval(() => void (store.isWaiting && this.makeRoom()), LOOK_MS).unref();
+      this.timer = clock.every(LOOK_MS, () => void (store.isWaiting && this.makeRoom()));
       store.acceptWhileFull(true);
     }
     return () => {

@@ -1,6 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { LogMemberId, LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import { DEFAULT_TRANSPORT_LIMITS } from '@incus/cluster/runtime/transport/transport-options.js';
+import { until } from '../deadline.js';
 import { everyRound } from './rounds.js';
 import { isPaused, type Presence, presenceIn } from './presence.js';
 
@@ -80,9 +80,9 @@ export class FailureDetector {
     private readonly isPortOpen: (member: LogMemberId) => Promise<boolean> = async () => false,
   ) {}
 
-  start(log: Parameters<typeof everyRound>[0]): void {
+  start(store: Parameters<typeof everyRound>[0]): void {
     let lastMs = performance.now();
-    this.endRounds = everyRound(log, ROUND_MS, () => {
+    this.endRounds = everyRound(store, ROUND_MS, () => {
       const nowMs = performance.now();
       // While this process was suspended it could hear nobody: that is not the others' silence.
       this.round(Math.min(nowMs - lastMs, 2 * ROUND_MS));
@@ -136,8 +136,7 @@ export class FailureDetector {
   private async whenBack(member: LogMemberId): Promise<void> {
     // Members that start together would wait for each other.
     if (this.presenceOf(this.status().self)?.phase === 'starting') return;
-    const deadlineMs = performance.now() + 2 * PAUSE_PATIENCE_MS;
-    while (this.isExpected(member) && performance.now() < deadlineMs) await pause(PAUSE_LOOK_MS);
+    await until(() => !this.isExpected(member), 2 * PAUSE_PATIENCE_MS, PAUSE_LOOK_MS);
   }
 
   /** @returns Undefined unless the member starts or restarts. */

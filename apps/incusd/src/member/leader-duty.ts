@@ -1,6 +1,7 @@
 import { messageOf } from '@incus/base/fault.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../log.js';
+import { Loop } from '../loop.js';
 import { everyRound } from './rounds.js';
 
 /** Changes that come together are dealt with together. */
@@ -19,11 +20,11 @@ export interface LeaderDutyOptions {
 
 /** Keeps a server outside informed: work that only the leader does, never twice at once, and again after a failure. */
 export class LeaderDuty {
-  private timer: NodeJS.Timeout | undefined;
-  private running: Promise<void> | undefined;
-  private isWanted = false;
+  private readonly runs = new Loop(
+    () => this.run(),
+    (error) => this.report(error),
+  );
   private isFailing = false;
-  private isStopped = false;
   private endRounds: (() => void) | undefined;
 
   constructor(private readonly options: LeaderDutyOptions) {}
@@ -31,12 +32,8 @@ export class LeaderDuty {
   /** Begins, or goes on. */
   resume(): void {
     const { store, isDue } = this.options;
-    this.endRounds ??= everyRound(
-      () => store.log,
-      ROUND_MS,
-      () => void (isDue() && this.request()),
-    );
-    this.request();
+    this.endRounds ??= everyRound(store, ROUND_MS, () => void (isDue() && this.runs.after(GATHERED_MS)));
+    this.runs.after(GATHERED_MS);
   }
 
   pause(): void {
@@ -47,35 +44,21 @@ export class LeaderDuty {
 
   /** Waits for what is being done. */
   async stop(): Promise<void> {
-    this.isStopped = true;
     this.pause();
-    clearTimeout(this.timer);
-    await this.running;
-  }
-
-  private request(): void {
-    this.isWanted = true;
-    if (this.timer !== undefined || this.running !== undefined || this.isStopped) return;
-    this.timer = setTimeout(() => {
-      this.timer = undefined;
-      this.isWanted = false;
-      this.running = this.run().finally(() => {
-        this.running = undefined;
-        if (this.isWanted) this.request();
-      });
-    }, GATHERED_MS).unref();
+    await this.runs.stop();
   }
 
   private async run(): Promise<void> {
     const { store, log, what, work } = this.options;
     if (this.endRounds === undefined || store.log.status().role !== 'leader') return;
-    try {
-      await work();
-      if (this.isFailing) log.info(`could ${what} again`);
-      this.isFailing = false;
-    } catch (error) {
-      if (!this.isFailing && !this.isStopped) log.warn({ reason: messageOf(error) }, `could not ${what}; retrying`);
-      this.isFailing = true;
-    }
+    await work();
+    if (this.isFailing) log.info(`could ${what} again`);
+    this.isFailing = false;
+  }
+
+  private report(error: unknown): void {
+    const { log, what } = this.options;
+    if (!this.isFailing && !this.runs.isStopped) log.warn({ reason: messageOf(error) }, `could not ${what}; retrying`);
+    this.isFailing = true;
   }
 }

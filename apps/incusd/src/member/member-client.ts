@@ -7,6 +7,7 @@ import { WebSocket } from 'ws';
 import { Fault } from '@incus/base/fault.js';
 import { withoutBrackets } from '@incus/base/host-port.js';
 import { codeOfStatus } from '@incus/client/api-error.js';
+import { clock } from '../clock.js';
 import { type ServerCertificate, tlsOptionsOf } from './certificate.js';
 import type { Liveness } from './failure-detector.js';
 import { type CallName, internalRequest, type ReplyOf, type RequestOf } from './internal-calls.js';
@@ -92,7 +93,7 @@ export class MemberClient {
   private async jsonNow<T>(call: MemberRequest): Promise<T> {
     const { sent, answered, failure } = this.ask(call);
     // All of it: an answer that begins and does not go on is none.
-    const timer = setTimeout(() => sent.destroy(new NoAnswerInTime()), call.timeoutMs ?? TIMEOUT_MS);
+    const timer = clock.after(call.timeoutMs ?? TIMEOUT_MS, () => sent.destroy(new NoAnswerInTime()));
     try {
       return contentOf<T>(await answered.then(async (response) => ({ status: response.statusCode ?? 0, text: await readText(response) })));
     } catch (error) {

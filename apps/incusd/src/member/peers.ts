@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
@@ -7,6 +6,7 @@ import { findNodeById, nodesNow, type NodeRecord } from '@incus/db/repositories/
 import type { Store } from '@incus/db/store/store.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Caller } from '../access/caller.js';
+import { until } from '../deadline.js';
 import { port } from '../port.js';
 import type { WebSocket } from 'ws';
 import type { FailureDetector, Patience } from './failure-detector.js';
@@ -140,8 +140,7 @@ export class Peers {
   /** For a restart it resolves when requests to the member are held, which the member's own note causes. */
   async noteDeparture(member: string, isRestart: boolean): Promise<void> {
     if (!isRestart) return void this.leftAtMs.set(member, performance.now());
-    const deadlineMs = performance.now() + FAREWELL_MS;
-    while (!this.failureDetector.isExpected(member) && performance.now() < deadlineMs) await pause(1);
+    await until(() => this.failureDetector.isExpected(member), FAREWELL_MS, 1);
   }
 
   /** Tells the others that this member goes. A member that does not hear it will notice. */

@@ -22,7 +22,11 @@ describe('rounds that concern other members', () => {
     jest.useFakeTimers();
     [members, rounds, reachable] = [1, 0, true];
     end = everyRound(
-      () => log,
+      {
+        get log() {
+          return log;
+        },
+      },
       500,
       () => void rounds++,
     );

@@ -1,4 +1,6 @@
 import type { ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
+import { clock } from '../clock.js';
+import type { Pace } from '../loop.js';
 
 /** Between the rounds of a server that has no other members, in milliseconds. */
 const REST_MS = 20_000;
@@ -12,10 +14,10 @@ type Log = Pick<ReplicatedLog, 'status' | 'onStatus'>;
  * Calls `round` again and again, for work that concerns other members. Rounds of one pace come at the same moment, and they slow
  * down on a server without other members, and in a calm cluster: each wakes the CPU.
  *
- * @param log Asked each time, because a join replaces the log.
+ * @param store Its log is read each time, because a join replaces it.
  * @returns Ends the rounds.
  */
-export function everyRound(log: () => Log, everyMs: number, round: () => void): () => void {
+export function everyRound(store: { readonly log: Log }, everyMs: number, round: () => void): () => void {
   let timer: NodeJS.Timeout | undefined;
   let paceMs = 0;
   let heard: Log | undefined;
@@ -27,7 +29,7 @@ export function everyRound(log: () => Log, everyMs: number, round: () => void): 
     return isCalm ? Math.max(everyMs, CALM_MS) : everyMs;
   };
   const schedule = (): void => {
-    const current = log();
+    const current = store.log;
     if (current !== heard) {
       unlisten();
       heard = current;
@@ -35,12 +37,12 @@ export function everyRound(log: () => Log, everyMs: number, round: () => void): 
     }
     clearTimeout(timer);
     paceMs = pace(current);
-    timer = setTimeout(turn, untilNext(paceMs)).unref();
+    timer = clock.after(untilNext(paceMs), turn);
   };
   // Who was alone may have been joined. Any other change must not put off the round: there may be many of them.
   const hurry = (): void => {
     changedAt = performance.now();
-    if (pace(log()) < paceMs) schedule();
+    if (pace(store.log) < paceMs) schedule();
   };
   const turn = (): void => {
     round();
@@ -53,6 +55,11 @@ export function everyRound(log: () => Log, everyMs: number, round: () => void): 
   };
 }
 
+/** {@link everyRound} as the pace of a `Loop`, for work that is asynchronous or can fail. */
+export function rounds(store: { readonly log: Log }, everyMs: number): Pace {
+  return (tick) => everyRound(store, everyMs, tick);
+}
+
 /** The pause between two such rounds, for those that decide each time when the next one is. Ends early when a server gets other members. */
 export function pauseForRound(log: Log, everyMs: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
@@ -63,7 +70,7 @@ export function pauseForRound(log: Log, everyMs: number, signal: AbortSignal): P
       signal.removeEventListener('abort', end);
       resolve();
     };
-    const timer = setTimeout(end, untilNext(wasAlone ? Math.max(everyMs, REST_MS) : everyMs)).unref();
+    const timer = clock.after(untilNext(wasAlone ? Math.max(everyMs, REST_MS) : everyMs), end);
     const unlisten = log.onStatus(() => void (wasAlone && !isAlone(log) && end()));
     signal.addEventListener('abort', end);
     if (signal.aborted) end();

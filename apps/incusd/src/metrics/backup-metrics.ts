@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { type BackupFacts, backupFacts } from '../health/facts/backup-facts.js';
 import { faultTolerance } from '../health/facts/fault-tolerance.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -28,7 +29,7 @@ export class BackupMetrics {
 
   private facts(): BackupFacts {
     if (this.kept === undefined || this.kept.untilMs <= performance.now()) {
-      const facts = this.store.readNow((view) => backupFacts(view, Date.now(), this.thisMember.isClustered));
+      const facts = this.store.readNow((view) => backupFacts(view, clock.nowMs(), this.thisMember.isClustered));
       this.kept = { untilMs: performance.now() + KEPT_MS, facts };
     }
     return this.kept.facts;

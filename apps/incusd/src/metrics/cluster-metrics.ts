@@ -3,6 +3,7 @@ import { RELEASE } from '@incus/api/server/release.js';
 import { storedBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { MembersService } from '../cluster/members/members.service.js';
 import { isNearItsEnd } from '../health/checks/credentials.js';
 import { Credentials } from '../health/facts/credentials.js';
@@ -51,11 +52,11 @@ export class ClusterMetrics {
   }
 
   private async measure(): Promise<string> {
-    const ending = this.credentials.read().filter((credential) => isNearItsEnd(credential, Date.now()));
+    const ending = this.credentials.read().filter((credential) => isNearItsEnd(credential, clock.nowMs()));
     const { newestAt } = backupsNow(this.store);
     return [
       workloadSeries(await this.workload.read()),
-      replicationSeries(this.store.readNow((view) => describeAll(view, Date.now(), this.thisMember.id))),
+      replicationSeries(this.store.readNow((view) => describeAll(view, clock.nowMs(), this.thisMember.id))),
       gaugeText(
         'incus_credentials_expiring',
         'Trusted certificates and API tokens that are near their end or have expired.',

@@ -3,6 +3,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { LatencyHistogram, LogMeasurements } from '@incus/cluster/ports/replicated-log.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { clock } from '../clock.js';
 import { type EventHub, EventHubOf } from '../events/event-hub.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { Settings } from '../config/settings.js';
@@ -23,7 +24,7 @@ const ROLES = ['leader', 'follower', 'candidate', 'learner', 'stopped'] as const
 @Injectable()
 export class DaemonMetrics {
   private readonly registry = new Registry();
-  private readonly startedAtMs = Date.now() - process.uptime() * 1000;
+  private readonly startedAtMs = clock.nowMs() - process.uptime() * 1000;
   private readonly delay = new LoopDelay();
   private workListener = (): void => undefined;
   private readonly answers: Histogram;
@@ -99,7 +100,7 @@ export class DaemonMetrics {
     return [
       seriesText('incus_operations_total', 'counter', 'The number of running operations', this.operations.runningCount),
       seriesText('incus_warnings_total', 'counter', 'The number of active warnings.', warnings),
-      seriesText('incus_uptime_seconds', 'counter', 'The daemon uptime in seconds.', (Date.now() - this.startedAtMs) / 1000),
+      seriesText('incus_uptime_seconds', 'counter', 'The daemon uptime in seconds.', (clock.nowMs() - this.startedAtMs) / 1000),
     ].join('');
   }
 

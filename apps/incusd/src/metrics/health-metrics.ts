@@ -3,6 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { countNewWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Gauge, type Registry } from 'prom-client';
+import { clock } from '../clock.js';
 import type { ServerCertificate } from '../member/certificate.js';
 
 /** What the figures of {@link addHealthMetrics} are read from. */
@@ -33,7 +34,7 @@ export function addHealthMetrics(registry: Registry, { store, databases, memberI
     const { blocks, bsize } = await statfs(databases);
     return blocks * bsize;
   });
-  gauge('incus_clock_seconds', 'Clock of this member, in seconds since the Unix epoch.', () => Date.now() / 1000);
+  gauge('incus_clock_seconds', 'Clock of this member, in seconds since the Unix epoch.', () => clock.nowMs() / 1000);
   gauge('incus_warnings_new', 'New warnings about this member: neither acknowledged nor resolved.', () =>
     store.readNow((view) => countNewWarnings(view, memberId())),
   );

@@ -1,6 +1,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { forgetProgramPages } from '@incus/drivers/host/programs/program-pages.js';
+import { clock } from '../clock.js';
 
 /** Without work for so long, memory is given back, in milliseconds. */
 const REST_MS = 15_000;
@@ -49,12 +50,12 @@ export class IdleHeap {
   }
 
   private lookIn(ms: number): void {
-    this.timer = setTimeout(() => {
+    this.timer = clock.after(ms, () => {
       this.timer = undefined;
       const restMs = this.workedAtMs + REST_MS - this.now();
       if (restMs > 0) this.lookIn(restMs);
       else this.rest();
-    }, ms).unref();
+    });
   }
 
   private rest(): void {

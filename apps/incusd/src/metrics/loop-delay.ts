@@ -1,3 +1,5 @@
+import { clock } from '../clock.js';
+
 /** How often it is looked, in milliseconds. */
 const LOOK_MS = 20;
 /** Without work for so long, it is not looked any more. */
@@ -41,10 +43,10 @@ export class LoopDelay {
 
   private next(): void {
     this.dueAtMs = this.now() + LOOK_MS;
-    this.timer = setTimeout(() => {
+    this.timer = clock.after(LOOK_MS, () => {
       this.worstMs = Math.max(this.worstMs, this.lateMs());
       this.timer = undefined;
       if (this.now() - this.workedAtMs < REST_MS) this.next();
-    }, LOOK_MS).unref();
+    });
   }
 }

@@ -13,6 +13,7 @@ import { type Caller, isTrusted } from '../access/caller.js';
 import { authorizerOf } from '../access/authorizer.js';
 import { TrustStore } from '../access/trust.js';
 import { measuredProjects } from '../access/rights.js';
+import { clock } from '../clock.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
@@ -114,9 +115,9 @@ export class MetricsService {
   }
 
   private measured(): Kept {
-    if (this.kept === undefined || this.kept.untilMs <= Date.now()) {
+    if (this.kept === undefined || this.kept.untilMs <= clock.nowMs()) {
       const instances = this.measure();
-      const kept = { untilMs: Date.now() + KEPT_MS, instances, texts: new Map<string, Promise<readonly Buffer[]>>() };
+      const kept = { untilMs: clock.nowMs() + KEPT_MS, instances, texts: new Map<string, Promise<readonly Buffer[]>>() };
       this.kept = kept;
       // A failure is nobody else's answer.
       instances.catch(() => void (this.kept === kept && (this.kept = undefined)));

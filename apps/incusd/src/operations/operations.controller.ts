@@ -4,6 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { syncEnvelope } from '@incus/api/values/envelope.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { type Caller, isTrusted } from '../access/caller.js';
+import { clock } from '../clock.js';
 import { errorBody } from '../http/fault.filter.js';
 import { hijacked, type Reply, sync } from '../http/reply.js';
 import { CallerOf, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
@@ -102,7 +103,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 function waitFor(done: Promise<void>, timeoutMs: number | undefined, gone: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const timer = timeoutMs === undefined ? undefined : setTimeout(finish, Math.min(timeoutMs, TIMER_MS_MAX));
+    const timer = timeoutMs === undefined ? undefined : clock.after(Math.min(timeoutMs, TIMER_MS_MAX), finish);
     function finish(): void {
       clearTimeout(timer);
       // The connection may serve many more requests.

@@ -4,6 +4,8 @@ import type { Operation as OperationRecord } from '@incus/api/server/operation.j
 import type { Caller } from '../access/caller.js';
 import { demandInProject } from '../access/authorizer.js';
 import { withoutSecretMetadata } from '../access/operation-rights.js';
+import { clock } from '../clock.js';
+import { within } from '../deadline.js';
 import { type EventHub, EventHubOf, lifecycleEvent } from '../events/event-hub.js';
 import { Log } from '../log.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
@@ -40,7 +42,7 @@ export class OperationsService {
   begin(caller: Caller | undefined, spec: OperationSpec): Operation {
     if (caller !== undefined && spec.class !== 'token' && this.lone?.isFinal === false)
       throw new Fault('unavailable', `This server is running "${this.lone.render().description}". Try again when it has finished`);
-    const operation = new Operation(spec.id ?? operationId(this.thisMember.id), spec, caller, this.memberName(), Date.now, (changed) =>
+    const operation = new Operation(spec.id ?? operationId(this.thisMember.id), spec, caller, this.memberName(), clock.nowMs, (changed) =>
       this.onChange(changed),
     );
     this.operations.set(operation.id, operation);
@@ -118,12 +120,7 @@ export class OperationsService {
   async drain(timeoutMs: number): Promise<void> {
     const running = [...this.operations.values()].filter((operation) => operation.isWork && !operation.isFinal);
     for (const operation of running) if (operation.mayCancel && !operation.outlastsDrain) operation.cancel();
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, timeoutMs);
-    });
-    await Promise.race([Promise.all(running.map((operation) => operation.done)), late]);
-    clearTimeout(timer);
+    await within(timeoutMs, Promise.all(running.map((operation) => operation.done)));
     this.drained.abort(new Fault('unavailable', 'Shutting down'));
   }
 
@@ -148,6 +145,6 @@ export class OperationsService {
         owner: operation.owner,
       });
     this.report(operation);
-    if (operation.isFinal) setTimeout(() => this.operations.delete(operation.id), KEPT_AFTER_END_MS).unref();
+    if (operation.isFinal) clock.after(KEPT_AFTER_END_MS, () => this.operations.delete(operation.id));
   }
 }

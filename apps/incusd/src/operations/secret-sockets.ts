@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { WebSocket } from 'ws';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { within } from '../deadline.js';
 
 /** A client that was given secrets must show up within this time. */
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -80,20 +81,13 @@ export class SecretSockets<Name extends string> {
     });
   }
 
-  private waitFor(name: Name, signal: AbortSignal, timeoutMs: number): Promise<void> {
-    if (this.connected.has(name)) return Promise.resolve();
-    return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Fault('internal', 'Timed out waiting for websockets to connect')), timeoutMs);
-      const cancel = (): void => {
-        clearTimeout(timer);
-        reject(new Fault('internal', 'Cancelled'));
-      };
-      signal.addEventListener('abort', cancel, { once: true });
-      this.waiting.set(name, () => {
-        clearTimeout(timer);
-        resolve();
-      });
+  private async waitFor(name: Name, signal: AbortSignal, timeoutMs: number): Promise<void> {
+    if (this.connected.has(name)) return;
+    const connected = new Promise((resolve, reject) => {
+      signal.addEventListener('abort', () => reject(new Fault('internal', 'Cancelled')), { once: true });
+      this.waiting.set(name, () => resolve(true));
     });
+    if ((await within(timeoutMs, connected)) === undefined) throw new Fault('internal', 'Timed out waiting for websockets to connect');
   }
 }
 

@@ -6,6 +6,7 @@ import { getInstance } from '@incus/db/repositories/instances/instances.reposito
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { sees } from '../access/rights.js';
+import { clock } from '../clock.js';
 import { resourcesOf } from '../instances/core/instance-resources.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import type { Operation } from '../operations/operation.js';
@@ -28,14 +29,14 @@ export class ReplicationService {
 
   list(caller: Caller): Promise<InstanceReplication[]> {
     return this.store.read((view) =>
-      describeAll(view, Date.now()).filter(
+      describeAll(view, clock.nowMs()).filter(
         ({ project, name }) => (caller.allProjects || project === caller.project) && sees(caller, 'instance', project, name),
       ),
     );
   }
 
   get(caller: Caller, name: string): Promise<InstanceReplication> {
-    return this.store.read((view) => describeReplication(view, getInstance(view, caller.project, name), Date.now()));
+    return this.store.read((view) => describeReplication(view, getInstance(view, caller.project, name), clock.nowMs()));
   }
 
   /** Updates all copies. One that fails does not keep the others from it. */

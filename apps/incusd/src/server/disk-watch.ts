@@ -35,11 +35,7 @@ export class DiskWatch {
 
   start(): void {
     this.look();
-    this.endRounds = everyRound(
-      () => this.store.log,
-      EVERY_MS,
-      () => this.look(),
-    );
+    this.endRounds = everyRound(this.store, EVERY_MS, () => this.look());
   }
 
   async stop(): Promise<void> {

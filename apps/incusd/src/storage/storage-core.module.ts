@@ -1,5 +1,5 @@
 import { Global, Module } from '@nestjs/common';
-import { ClockOf, systemClock } from '../clock.js';
+import { ClockOf, clock } from '../clock.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ExportFiles } from './exports/export-files.js';
 import { ExportSweeper } from './exports/export-sweeper.js';
@@ -29,7 +29,7 @@ const shared = [
 @Global()
 @Module({
   imports: [OperationsModule],
-  providers: [...shared, { provide: ClockOf.token, useValue: systemClock }],
+  providers: [...shared, { provide: ClockOf.token, useValue: clock }],
   exports: shared,
 })
 export class StorageCoreModule {}

@@ -2,7 +2,7 @@ import { Global, Module } from '@nestjs/common';
 import { CEPHFS } from '@incus/drivers/storage/cephfs/cephfs.driver.js';
 import { FakeStorageDriver } from '@incus/drivers/storage/fake/fake.driver.js';
 import { loadStorageDrivers } from '@incus/drivers/storage/registry.js';
-import { systemClock } from '../clock.js';
+import { clock } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { UnpackedImages } from './core/unpacked-images.port.js';
 import { Log } from '../log.js';
@@ -76,7 +76,7 @@ export const storageDriversProvider = {
     const { sidecar } = paths;
     const copier = [sidecar, 'copy'] as const;
     const onProblem = (what: string, error: unknown): void => log.error({ err: error }, what);
-    return new StorageDrivers(await loadStorageDrivers({ clock: systemClock, copier, sidecar, onProblem }));
+    return new StorageDrivers(await loadStorageDrivers({ clock, copier, sidecar, onProblem }));
   },
 };
 

@@ -8,6 +8,7 @@ import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.r
 import { listWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { listJobPlans, renderJob } from '../backup-repositories/jobs/job-plans.js';
+import { clock } from '../clock.js';
 
 /** Descriptions are free text. The rest repeats the profiles. */
 const LEFT_OUT: ReadonlySet<string> = new Set(['description', 'profileContents', 'expandedConfig', 'expandedDevices']);
@@ -36,7 +37,7 @@ export function clusterState(view: View): Readonly<Record<string, readonly objec
       login: Object.keys(secrets),
       damage,
     })),
-    'backup-jobs.jsonl': listJobPlans(view).map((plan) => renderJob(view, plan, Date.now())),
+    'backup-jobs.jsonl': listJobPlans(view).map((plan) => renderJob(view, plan, clock.nowMs())),
     'warnings.jsonl': listWarnings(view, undefined),
   };
 }

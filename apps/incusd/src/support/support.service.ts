@@ -4,6 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
+import { clock } from '../clock.js';
 import { HealthService } from '../health/health.service.js';
 import type { SupportFiles } from '../member/internal-calls.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -50,7 +51,7 @@ export class SupportService {
       const names = parts.filter(({ missing }) => missing.length > 0).map(({ name }) => quote(name));
       caller.warn?.(`The bundle lacks files of ${names.join(', ')}. Its missing.txt says why`);
     }
-    return archiveOf(all, Date.now());
+    return archiveOf(all, clock.nowMs());
   }
 
   private async ask(node: NodeRecord, caller: Caller): Promise<SupportFiles> {

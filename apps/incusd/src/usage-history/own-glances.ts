@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { within } from '../deadline.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { InstanceStateService } from '../instances/listing/instance-state.service.js';
@@ -38,7 +39,7 @@ export class OwnGlances {
 
   private async glance(instance: InstanceRecord): Promise<RemoteGlance> {
     // The steps of a sparkline keep their bounds from one request to the next.
-    const endMs = (Math.floor(Date.now() / SPARKLINE_STEP_MS) + 1) * SPARKLINE_STEP_MS - 1;
+    const endMs = (Math.floor(clock.nowMs() / SPARKLINE_STEP_MS) + 1) * SPARKLINE_STEP_MS - 1;
     const [live, { series }] = await Promise.all([
       within(GUEST_PATIENCE_MS, this.live(instance)),
       this.histories.read(historyKeyOf(instance), 'hour', endMs),

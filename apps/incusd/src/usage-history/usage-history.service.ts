@@ -7,6 +7,7 @@ import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
+import { clock } from '../clock.js';
 import { within } from '../deadline.js';
 import { Log } from '../log.js';
 import type { RequestOf } from '../member/internal-calls.js';
@@ -34,13 +35,13 @@ export class UsageHistoryService {
   ) {}
 
   async ofServer(range: UsageRange): Promise<UsageHistory> {
-    return { ...(await this.histories.read(SERVER_KEY, range, Date.now())), totals: this.server.totals };
+    return { ...(await this.histories.read(SERVER_KEY, range, clock.nowMs())), totals: this.server.totals };
   }
 
   /** Every member has the times in which the instance ran there. Where two have the same step, its present member counts. */
   async ofInstance(caller: Caller, name: string, range: UsageRange): Promise<UsageHistory> {
     const instance = await this.store.read((view) => getInstance(view, caller.project, name));
-    const request = { id: instance.id, created_at: instance.createdAt, range, end_ms: Date.now() };
+    const request = { id: instance.id, created_at: instance.createdAt, range, end_ms: clock.nowMs() };
     const asked = this.peers.reachable().filter((node) => !isWitness(node) && this.peers.gate.answers(node, 'usage'));
     const [own, ...others] = await Promise.all([this.partOf(instance, request), ...asked.map((node) => this.ask(node, request))]);
     const present = instance.nodeId === this.thisMember.id ? own : others[asked.findIndex(({ id }) => id === instance.nodeId)];

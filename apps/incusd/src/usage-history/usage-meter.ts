@@ -1,4 +1,5 @@
 import type { Counters, UsageReading } from '@incus/drivers/host/usage/usage-counters.js';
+import { clock } from '../clock.js';
 import type { Sample } from './round-robin.js';
 
 /** After a longer pause, as of a daemon that was suspended, nothing is claimed about the time between. */
@@ -14,7 +15,7 @@ export interface Moment {
   readonly steadyMs: number;
 }
 
-export const now = (): Moment => ({ wallMs: Date.now(), steadyMs: performance.now() });
+export const now = (): Moment => ({ wallMs: clock.nowMs(), steadyMs: performance.now() });
 
 /** Turns successive readings of one source into samples. */
 export class UsageMeter {

@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { clock } from '../clock.js';
 import { within } from '../deadline.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
@@ -71,7 +72,7 @@ export class UsageRecorder {
     clearTimeout(this.timer);
     if (this.stopped.signal.aborted) return;
     this.paceMs = this.runtime.runningIds().length > 0 ? ROUND_MS : REST_MS;
-    this.timer = setTimeout(() => void this.turn(), untilNext(this.paceMs)).unref();
+    this.timer = clock.after(untilNext(this.paceMs), () => void this.turn());
   }
 
   private async turn(): Promise<void> {

@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { listInstanceIdentities } from '@incus/db/repositories/instances/instance-summaries.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { Log } from '../log.js';
+import { Loop } from '../loop.js';
 import { StoreOf } from '../store.port.js';
 import { historyKeyOf, SERVER_KEY, type UsageStore, UsageStoreOf } from './usage-store.js';
 
@@ -11,7 +12,10 @@ const EVERY_MS = 86_400_000;
 /** Deletes the histories of deleted instances. That of an instance on a different member stays: it is the part before the move. */
 @Injectable()
 export class UsageSweeper {
-  private timer: NodeJS.Timeout | undefined;
+  private readonly sweeps = new Loop(
+    () => this.sweep(),
+    (error) => this.report(error),
+  );
   private unwatch = (): void => undefined;
 
   constructor(
@@ -21,13 +25,14 @@ export class UsageSweeper {
   ) {}
 
   start(): void {
-    this.unwatch = this.store.watch((commit) => this.follow(commit), { onGap: () => this.sweepIn(FIRST_MS) });
-    this.sweepIn(FIRST_MS);
+    this.unwatch = this.store.watch((commit) => this.follow(commit), { onGap: () => this.sweeps.after(FIRST_MS) });
+    this.sweeps.after(FIRST_MS);
+    this.sweeps.every(EVERY_MS);
   }
 
   stop(): void {
     this.unwatch();
-    clearTimeout(this.timer);
+    this.sweeps.cancel();
   }
 
   /** For deletions that this member has missed. */
@@ -45,14 +50,6 @@ export class UsageSweeper {
       const key = historyKeyOf({ id: Number(before['id']), createdAt: String(before['creation_date']) });
       this.histories.remove(key).catch((error: unknown) => this.report(error));
     }
-  }
-
-  private sweepIn(ms: number): void {
-    clearTimeout(this.timer);
-    this.timer = setTimeout(() => {
-      this.sweepIn(EVERY_MS);
-      this.sweep().catch((error: unknown) => this.report(error));
-    }, ms).unref();
   }
 
   private report(error: unknown): void {

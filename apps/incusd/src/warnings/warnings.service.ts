@@ -19,6 +19,8 @@ import {
 } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
+import { clock } from '../clock.js';
+import { Loop } from '../loop.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { Log } from '../log.js';
@@ -55,7 +57,10 @@ export interface DebugWarning {
 @Injectable()
 export class WarningsService {
   private readonly startedAt = new Date().toISOString();
-  private timer: NodeJS.Timeout | undefined;
+  private readonly pruning = new Loop(
+    () => this.prune(),
+    (err) => this.log.error({ err }, 'could not delete old warnings'),
+  );
   private writing: Promise<void> = Promise.resolve();
 
   constructor(
@@ -67,12 +72,11 @@ export class WarningsService {
   /** After everything else has started and reported. */
   start(): void {
     this.resolve({ nodeId: this.thisMember.id, before: this.startedAt });
-    this.timer = setInterval(() => this.prune(), DAY_MS);
-    this.timer.unref();
+    this.pruning.every(DAY_MS);
   }
 
   async stop(): Promise<void> {
-    clearInterval(this.timer);
+    await this.pruning.stop();
     await this.writing;
   }
 
@@ -143,9 +147,9 @@ export class WarningsService {
     });
   }
 
-  private prune(): void {
-    const before = new Date(Date.now() - DAY_MS).toISOString();
-    this.write(() => this.store.transaction(async (tx) => pruneWarnings(tx, before)));
+  private prune(): Promise<void> {
+    const before = new Date(clock.nowMs() - DAY_MS).toISOString();
+    return this.store.transaction(async (tx) => pruneWarnings(tx, before));
   }
 
   private write(work: () => Promise<void>): void {

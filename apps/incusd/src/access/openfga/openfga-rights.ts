@@ -4,6 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { serviceClient } from '../../config/outgoing-calls.js';
 import type { RolesOfGroups } from '../caller.js';
 import { sendsOidcToOpenFga } from '../route-settings.js';
@@ -38,7 +39,7 @@ export class OpenFgaRights {
 
   constructor(
     private readonly store: Store,
-    private readonly nowMs: () => number = Date.now,
+    private readonly nowMs: () => number = clock.nowMs,
   ) {
     const follow = (): void => this.follow();
     store.watch(({ changes }) => void (changes.some(({ table }) => table === 'config') && this.follow()), { onGap: follow });
@@ -141,7 +142,7 @@ export class OpenFgaRights {
     this.client = settings && new OpenFgaClient(settings, serviceClient(this.store));
     this.dropLogins();
     clearInterval(this.timer);
-    if (settings !== undefined) this.timer = setInterval(() => void this.check(), CHECKED_MS).unref();
+    if (settings !== undefined) this.timer = clock.every(CHECKED_MS, () => void this.check());
   }
 
   /** Comes every 30 seconds: who has lost rights has its connections ended, also when nobody can tell any more. */

@@ -4,6 +4,7 @@ import { isFalse } from '@incus/api/values/go-text.js';
 import { cleanMappedPages, hasChangedLittle, markChangedFiles } from '@incus/drivers/restic/changed-files.js';
 import { type FilesOrder, MissingParent, type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
+import { clock } from '../../clock.js';
 import { refOf } from '../../storage/core/volume-names.js';
 import { afterDraft, asDraft } from '../core/backup-labels.js';
 import type { Subject } from '../core/subjects.js';
@@ -88,13 +89,13 @@ export class FileBackups {
   /** Ends `work` when the subject is deleted, renamed or moved. */
   private async whileHere<T>(subject: Subject, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const gone = new AbortController();
-    const timer = setInterval(() => {
+    const timer = clock.every(WATCH_MS, () => {
       try {
         this.descriptions.of(subject);
       } catch (error) {
         gone.abort(error);
       }
-    }, WATCH_MS);
+    });
     return work(AbortSignal.any([signal, gone.signal])).finally(() => clearInterval(timer));
   }
 
@@ -110,7 +111,7 @@ export class FileBackups {
         const now = this.descriptions.of(subject);
         const freezes = this.freezes(now);
         const limitMs = draft === undefined ? SHORT_HOLD_MS : freezes ? FREEZE_MS_MAX : undefined;
-        const timer = limitMs === undefined ? undefined : setTimeout(() => late.abort(new HeldTooLong(limitMs)), limitMs);
+        const timer = limitMs === undefined ? undefined : clock.after(limitMs, () => late.abort(new HeldTooLong(limitMs)));
         const work = async (): Promise<void> => {
           if (freezes) await cleanMappedPages(common.directory, signal);
           if (draft !== undefined && quiesces(now)) await markChangedFiles(common.directory, draft.at, signal);

@@ -6,6 +6,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { DISK_FILE } from '@incus/drivers/disk/disk-file.js';
 import { dump, findEntry, requireDirectories } from '@incus/drivers/restic/restore-volume.js';
 import { VOLUME_NAME } from '@incus/drivers/restic/volume-stage.js';
+import { clock } from '../../clock.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import type { ResticRunner } from '../core/restic-runner.js';
 
@@ -41,7 +42,7 @@ export async function pullFile(
   const output = async (stdout: Readable): Promise<void> => {
     for await (const chunk of stdout.iterator({ destroyOnReturn: false })) {
       if (body.write(chunk)) continue;
-      const stalled = setTimeout(() => body.destroy(), STALLED_MS);
+      const stalled = clock.after(STALLED_MS, () => body.destroy());
       await once(body, 'drain', { signal: gone.signal }).finally(() => clearTimeout(stalled));
     }
   };

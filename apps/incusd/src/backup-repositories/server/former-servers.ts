@@ -1,4 +1,5 @@
 /** Which of the lost servers a new one becomes, and whether it can. */
+import { once } from 'node:events';
 import { connect } from 'node:tls';
 import { invalid } from '@incus/base/fault.js';
 import { joinHostPort, parseHostPort } from '@incus/base/host-port.js';
@@ -7,6 +8,7 @@ import { peerFingerprint } from '@incus/cluster/runtime/transport/certificates.j
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { whileListening } from '../../cluster/join/reachability.js';
+import { within } from '../../deadline.js';
 
 const ANSWER_MS = 3_000;
 
@@ -47,15 +49,9 @@ export async function survivorProblems(
 
 /** Undefined: nothing answers there. */
 function fingerprintAt(address: string): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const socket = connect({ ...parseHostPort(address), rejectUnauthorized: false });
-    const end = (fingerprint?: string): void => {
-      clearTimeout(timer);
-      socket.destroy();
-      resolve(fingerprint);
-    };
-    const timer = setTimeout(end, ANSWER_MS);
-    socket.once('secureConnect', () => end(peerFingerprint(socket)));
-    socket.on('error', () => end());
-  });
+  const socket = connect({ ...parseHostPort(address), rejectUnauthorized: false }).on('error', () => undefined);
+  const shown = once(socket, 'secureConnect').then(() => peerFingerprint(socket));
+  return within(ANSWER_MS, shown)
+    .catch(() => undefined)
+    .finally(() => socket.destroy());
 }

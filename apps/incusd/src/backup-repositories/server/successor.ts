@@ -12,6 +12,7 @@ import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.r
 import type { Store } from '@incus/db/store/store.js';
 import { prepareForSuccessor, readDatabaseFile, upgradeDatabaseFile } from '@incus/db/transfer/lost-servers.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoragePoolsService } from '../../storage/pools/storage-pools.service.js';
@@ -53,7 +54,7 @@ export class Successor {
     const file = join(folder, DATABASE_FILE);
     const manifest = parseManifest(await readFile(join(folder, MANIFEST_FILE), 'utf8'));
     const { certificate } = readExported(file);
-    upgradeDatabaseFile(file, Date.now());
+    upgradeDatabaseFile(file, clock.nowMs());
     const lost = readDatabaseFile(file, (view) => {
       const nodes = listNodes(view).filter(({ state }) => state !== 'pending');
       const self = chooseMember(nodes, as, this.settings.hostName);

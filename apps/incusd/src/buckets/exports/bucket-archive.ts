@@ -4,6 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { openArchive } from '@incus/drivers/image/archive/archive-stream.js';
 import { encodeEntry, padding, type TarEntry } from '@incus/drivers/image/archive/tar-format.js';
 import { TarReader } from '@incus/drivers/image/archive/tar-reader.js';
+import { clock } from '../../clock.js';
 import type { CarriedObject } from '../core/bucket-storage.js';
 import { checkedAttributes, parseStored } from '../objects/object-meta.js';
 import { bytesOf, textOf } from '../protocol/s3-request.js';
@@ -48,7 +49,7 @@ export async function* archivedObjects(file: string, signal: AbortSignal): Async
       if (entry.kind !== 'file' || entry.sparse !== undefined || bytesOf(textOf(entry.name)) !== entry.name)
         throw invalid(`The entry ${quote(key.slice(0, 200))} of the backup is not a plain file with a UTF-8 name`);
       const attributes = checkedAttributes(parseStored(z.unknown(), entry.xattrs.get(ATTRIBUTES)?.toString() ?? '{}'));
-      const modifiedAt = new Date(Math.min(Math.max(Number(entry.mtime) * 1000, 0), Date.now()));
+      const modifiedAt = new Date(Math.min(Math.max(Number(entry.mtime) * 1000, 0), clock.nowMs()));
       yield { key, content: { bytes: entry.storedBytes, chunks: reader.body() }, attributes, modifiedAt };
     }
     await archive.finish();

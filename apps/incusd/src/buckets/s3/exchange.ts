@@ -1,4 +1,5 @@
 import type { ServerResponse } from 'node:http';
+import { clock } from '../../clock.js';
 import type { ObjectMeta } from '../objects/object-meta.js';
 import type { Content } from '../objects/object-staging.js';
 import type { ObjectStore } from '../objects/object-store.js';
@@ -42,10 +43,10 @@ export function sendError(response: ServerResponse, { status, code, message }: S
 
 /** Keeps the connection alive with blanks during a long copy, as S3 does. A failure then comes with the status 200. */
 export async function patiently<T>(response: ServerResponse, work: Promise<T>): Promise<T> {
-  const timer = setInterval(() => {
+  const timer = clock.every(KEEP_ALIVE_MS, () => {
     if (response.headersSent) response.write(' ');
     else response.writeHead(200, { 'content-type': 'application/xml' }).write(XML_DECLARATION);
-  }, KEEP_ALIVE_MS);
+  });
   try {
     return await work;
   } finally {

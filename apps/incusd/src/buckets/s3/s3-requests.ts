@@ -6,6 +6,7 @@ import { NewerFormat } from '@incus/base/stored-formats.js';
 import { type BucketGrant, grantsOf } from '@incus/db/repositories/storage/storage-bucket-keys.repository.js';
 import { getBucketById } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
@@ -37,7 +38,7 @@ function isDisconnection(error: unknown): boolean {
 function drain(message: IncomingMessage, socket: Socket, limitMs: number): void {
   message.resume();
   if (message.complete || socket.destroyed) return;
-  const timer = setTimeout(() => socket.destroy(), limitMs);
+  const timer = clock.after(limitMs, () => socket.destroy());
   const cancel = (): void => {
     clearTimeout(timer);
     socket.off('close', cancel);
@@ -115,7 +116,7 @@ export class S3Requests {
 
   /** The answer does not reveal whether a bucket of a different tenant exists. @throws S3Error */
   private authenticate(request: S3Request): Grants {
-    const claim = claimOf(request, Date.now());
+    const claim = claimOf(request, clock.nowMs());
     const candidates = this.store.readNow((view) => grantsOf(view, this.thisMember.id, claim.accessKey, request.bucket || undefined));
     if (candidates.length === 0)
       throw request.bucket === ''

@@ -14,7 +14,9 @@ import {
 } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import { fingerprintOfPem, ServerCertificate } from '../../member/certificate.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { peersOf } from '../log/address-book.js';
@@ -28,7 +30,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { whyUnreachable } from './reachability.js';
 import { farewellTo } from '../log/farewell.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { everyRound } from '../../member/rounds.js';
+import { rounds } from '../../member/rounds.js';
 
 /** Deadline for one membership change, including those queued before it. */
 const MEMBERSHIP_MS = 30_000;
@@ -42,8 +44,10 @@ const SILENCE_MS = 120_000;
 /** The cluster's side of a join. Any member can run it. */
 @Injectable()
 export class ClusterAdmission {
-  private endRounds = (): void => undefined;
-  private isSweeping = false;
+  private readonly loop = new Loop(
+    () => this.sweep(),
+    (err) => this.log.debug({ err }, 'could not clean up failed join'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -56,15 +60,11 @@ export class ClusterAdmission {
   ) {}
 
   start(): void {
-    this.endRounds = everyRound(
-      () => this.store.log,
-      SWEEP_MS,
-      () => void this.sweep(),
-    );
+    this.loop.every(rounds(this.store, SWEEP_MS));
   }
 
   stop(): void {
-    this.endRounds();
+    this.loop.cancel();
   }
 
   /**
@@ -150,13 +150,13 @@ export class ClusterAdmission {
   private problemsOf(view: View, application: Application, fingerprint: string): string[] {
     const pools = listStoragePools(view, this.thisMember.id);
     const own = daemonVolumeProblems(this.thisMember.name, this.local.config(), pools);
-    return [...problemsOf(view, application, fingerprint, Date.now()), ...own];
+    return [...problemsOf(view, application, fingerprint, clock.nowMs()), ...own];
   }
 
   private checkApplicant(view: View, { secret, name, isWitness }: Application, fingerprint: string): void {
     if (!this.thisMember.isClustered) throw invalid('This server is not clustered');
-    if (secret === '') checkJoinToken(findJoinTokenOf(view, fingerprint), name, Date.now());
-    else requireJoinToken(view, { secret, name }, Date.now());
+    if (secret === '') checkJoinToken(findJoinTokenOf(view, fingerprint), name, clock.nowMs());
+    else requireJoinToken(view, { secret, name }, clock.nowMs());
     if (isWitness) this.peers.gate.require('witness', 'add a witness');
   }
 
@@ -178,19 +178,11 @@ export class ClusterAdmission {
 
   /** The leader cleans up after servers that failed during their join. */
   private async sweep(): Promise<void> {
-    if (this.isSweeping) return;
-    this.isSweeping = true;
-    try {
-      for (const member of this.silent()) {
-        const node = nodesNow(this.store).find((one) => one.identity?.member === member);
-        this.log.warn({ name: node?.name, member }, 'removed a server that stopped during its join');
-        if (node !== undefined) await this.takeBack(node);
-        else await changeLog(this.store.log, { kind: 'remove', member }, AbortSignal.timeout(MEMBERSHIP_MS));
-      }
-    } catch (error) {
-      this.log.debug({ err: error }, 'could not clean up failed join');
-    } finally {
-      this.isSweeping = false;
+    for (const member of this.silent()) {
+      const node = nodesNow(this.store).find((one) => one.identity?.member === member);
+      this.log.warn({ name: node?.name, member }, 'removed a server that stopped during its join');
+      if (node !== undefined) await this.takeBack(node);
+      else await changeLog(this.store.log, { kind: 'remove', member }, AbortSignal.timeout(MEMBERSHIP_MS));
     }
   }
 

@@ -7,6 +7,7 @@ import { prepareThread } from '@incus/cluster/runtime/consensus-place.js';
 import type { Store } from '@incus/db/store/store.js';
 import { asksForWitness } from '@incus/api/cluster/witness.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 import { fingerprintOfPem, MemberIdentity, ServerCertificate } from '../../member/certificate.js';
 import { StoreOf } from '../../store.port.js';
@@ -57,7 +58,7 @@ export class ClusterJoin {
       member: '',
       certificate: this.identity.certificate,
       ...ownVersion(),
-      nowMs: Date.now(),
+      nowMs: clock.nowMs(),
       isListening: false,
       isWitness: asksForWitness(put.member_config),
       content: this.store.readNow((view) => contentOf(view, this.thisMember)),

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Cluster, ClusterPut } from '@incus/api/cluster/cluster.js';
 import { invalid } from '@incus/base/fault.js';
 import type { EtcdAccess } from '@incus/cluster/etcd/etcd-folder.js';
+import { clock } from '../../clock.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { etcdAccessFor } from '../log/etcd-request.js';
@@ -28,6 +29,6 @@ export class EngineChoice {
     if (cluster_address !== '' || cluster_token !== '')
       throw invalid('A joining server cannot choose etcd: it gets the settings of the cluster log from the cluster. Leave out x_etcd');
     this.peers.gate.require('etcdLog', 'keep the cluster log in etcd');
-    return etcdAccessFor(etcd, Date.now());
+    return etcdAccessFor(etcd, clock.nowMs());
   }
 }

@@ -1,9 +1,9 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import type { Log } from '../../log.js';
 import type { ServerCertificate } from '../../member/certificate.js';
 import type { CallName, ReplyOf, RequestOf } from '../../member/internal-calls.js';
 import { MemberClient } from '../../member/member-client.js';
+import { retrying } from '../../retries.js';
 
 /** Allows for a change of the log's membership. */
 const WITHDRAW_MS = 20_000;
@@ -60,15 +60,12 @@ export class Introducers {
   }
 
   /** As {@link hasJoined}, but retries until a member answers. */
-  async hasJoinedAfterAll(member: string, log: Log): Promise<boolean> {
-    for (;;) {
-      try {
-        return await this.hasJoined(member);
-      } catch (error) {
-        log.warn({ err: error, addresses: this.addresses }, 'waiting for a cluster member to confirm whether the join completed');
-        await pause(ASK_AGAIN_MS);
-      }
-    }
+  hasJoinedAfterAll(member: string, log: Log): Promise<boolean> {
+    const pauseAfter = (err: unknown): number => {
+      log.warn({ err, addresses: this.addresses }, 'waiting for a cluster member to confirm whether the join completed');
+      return ASK_AGAIN_MS;
+    };
+    return retrying(() => this.hasJoined(member), pauseAfter);
   }
 
   close(): void {

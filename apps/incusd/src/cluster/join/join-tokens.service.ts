@@ -7,8 +7,10 @@ import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { FORGOTTEN_SECRET, hashSecret, newSecret } from '../../certificates/trust-token.js';
+import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import type { Operation } from '../../operations/operation.js';
 import { sharedOperationId } from '../../member/operation-id.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -18,7 +20,7 @@ import { isExpired } from '../../certificates/join-token-check.js';
 import { MembersService } from '../members/members.service.js';
 import { openSecret, sealSecret } from './sealed-secret.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { everyRound } from '../../member/rounds.js';
+import { rounds } from '../../member/rounds.js';
 import { ServerConfigService } from '../../server/server-config.service.js';
 
 const SWEEP_MS = 1_000;
@@ -36,7 +38,10 @@ export class JoinTokens {
   /** The callers that are issuing tokens here right now, by operation id. */
   private readonly makers = new Map<string, Caller>();
   private unwatch: (() => void) | undefined;
-  private endRounds = (): void => undefined;
+  private readonly loop = new Loop(
+    () => this.sweep(),
+    (err) => this.log.warn({ err }, 'could not delete expired join tokens'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -53,16 +58,12 @@ export class JoinTokens {
     this.unwatch = this.store.watch((commit) => void (commit.changes.some(({ table }) => TABLES.has(table)) && this.follow()), {
       onGap: () => this.follow(),
     });
-    this.endRounds = everyRound(
-      () => this.store.log,
-      SWEEP_MS,
-      () => void this.sweep().catch((error: unknown) => this.log.warn({ err: error }, 'could not delete expired join tokens')),
-    );
+    this.loop.every(rounds(this.store, SWEEP_MS));
   }
 
   stop(): void {
     this.unwatch?.();
-    this.endRounds();
+    this.loop.cancel();
   }
 
   /** @returns The operation that shows a token with which one server can join as `name`. */
@@ -125,7 +126,7 @@ export class JoinTokens {
   /** Only the leader deletes expired tokens. They are refused before that, too. */
   private async sweep(): Promise<void> {
     if (this.operations.size === 0 || this.store.log.status().role !== 'leader') return;
-    const expired = this.store.readNow(listJoinTokens).filter((token) => isExpired(token, Date.now()));
+    const expired = this.store.readNow(listJoinTokens).filter((token) => isExpired(token, clock.nowMs()));
     if (expired.length === 0) return;
     await this.store.transaction(async (tx) => {
       for (const token of expired) deleteJoinToken(tx, token);

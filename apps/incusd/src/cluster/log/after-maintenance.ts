@@ -1,9 +1,9 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { LocalStore, RaftMove } from '@incus/db/local/local-store.js';
 import { rememberFormerNode } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import { findNodeOfMember, forgetIdentities, moveNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import { formerNodeOf } from './farewell.js';
 
 const PAUSE_MS = 1_000;
@@ -13,7 +13,13 @@ const PAUSE_MS = 1_000;
  * dropped in a recovery. Every member tries; later ones find nothing left to do.
  */
 export class AfterMaintenance {
-  private readonly stopped = new AbortController();
+  private readonly attempts: Loop = new Loop(
+    () => this.tell(),
+    (err) => {
+      this.log.debug({ err }, 'offline changes not yet saved; retrying');
+      this.attempts.after(PAUSE_MS);
+    },
+  );
 
   constructor(
     private readonly store: Store,
@@ -24,23 +30,11 @@ export class AfterMaintenance {
   /** Runs in the background: the daemon has to start without a quorum, too. */
   start(): void {
     if (this.local.moves().length === 0 && !this.local.hasUnsettled()) return;
-    void this.untilDone();
+    void this.attempts.now();
   }
 
   stop(): void {
-    this.stopped.abort();
-  }
-
-  private async untilDone(): Promise<void> {
-    const { signal } = this.stopped;
-    while (!signal.aborted) {
-      try {
-        return await this.tell();
-      } catch (error) {
-        this.log.debug({ err: error }, 'offline changes not yet saved; retrying');
-      }
-      await pause(PAUSE_MS, undefined, { signal, ref: false }).catch(() => undefined);
-    }
+    void this.attempts.stop();
   }
 
   private async tell(): Promise<void> {

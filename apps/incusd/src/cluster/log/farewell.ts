@@ -54,11 +54,7 @@ export class DismissalWatch {
   ) {}
 
   start(): void {
-    this.endRounds = everyRound(
-      () => this.store.log,
-      EVERY_MS,
-      () => this.look(),
-    );
+    this.endRounds = everyRound(this.store, EVERY_MS, () => this.look());
   }
 
   stop(): void {

@@ -1,5 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { LogMemberStatus, LogStatus, ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
+import { clock } from '../../clock.js';
+import { until } from '../../deadline.js';
 import { changeLog } from './log-changes.js';
 import { heirsOf, type MemberFacts } from './voter-choice.js';
 
@@ -41,7 +42,7 @@ export async function handOver(leaver: Leaver): Promise<boolean> {
       ledAtMs = performance.now();
       await step(timeout).catch((error: unknown) => void (failure = error));
     }
-    await pause(LOOK_MS);
+    await clock.sleep(LOOK_MS);
   }
   throw failure;
 }
@@ -73,8 +74,7 @@ async function transfer(log: Leaver['log'], member: string, signal: AbortSignal)
 
 /** The status follows a change a little later. If it never does, another change has overtaken this one. */
 async function seen(isThere: () => boolean, signal: AbortSignal): Promise<void> {
-  const deadlineMs = performance.now() + LEADERLESS_MS / 2;
-  while (!isThere() && !signal.aborted && performance.now() < deadlineMs) await pause(LOOK_MS);
+  await until(() => isThere() || signal.aborted, LEADERLESS_MS / 2, LOOK_MS);
 }
 
 const votersOf = (status: LogStatus): LogMemberStatus[] => status.members.filter(({ kind }) => kind === 'voter');

@@ -1,6 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import type { LogMembershipChange, ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
+import { retrying } from '../../retries.js';
 
 const PAUSE_MS = 50;
 
@@ -12,15 +12,12 @@ const PASSING: ReadonlySet<unknown> = new Set(['change-pending', 'not-caught-up'
  * @throws Fault The last transient error once `signal` aborts; any other error at once.
  */
 export async function changeLog(log: Pick<ReplicatedLog, 'change'>, change: LogMembershipChange, signal: AbortSignal): Promise<void> {
-  for (;;) {
-    try {
-      return await log.change(change);
-    } catch (error) {
-      const reason = error instanceof Fault ? error.detail['reason'] : undefined;
-      if (reason === 'already-so' || (reason === 'no-such-member' && change.kind === 'remove')) return;
-      if (!PASSING.has(reason) || signal.aborted) throw error;
-    }
-    // Jitter keeps concurrent callers from colliding again.
-    await pause(PAUSE_MS * (1 + Math.random()));
+  const reasonOf = (error: unknown): unknown => (error instanceof Fault ? error.detail['reason'] : undefined);
+  // Jitter keeps concurrent callers from colliding again.
+  const pauseAfter = (error: unknown) => (PASSING.has(reasonOf(error)) && !signal.aborted ? PAUSE_MS * (1 + Math.random()) : undefined);
+  try {
+    await retrying(() => log.change(change), pauseAfter);
+  } catch (error) {
+    if (reasonOf(error) !== 'already-so' && !(reasonOf(error) === 'no-such-member' && change.kind === 'remove')) throw error;
   }
 }

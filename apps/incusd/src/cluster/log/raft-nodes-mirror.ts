@@ -28,11 +28,7 @@ export class RaftNodesMirror {
 
   start(): void {
     this.written = JSON.stringify(this.local.raftNodes());
-    this.endRounds = everyRound(
-      () => this.store.log,
-      EVERY_MS,
-      () => this.round(),
-    );
+    this.endRounds = everyRound(this.store, EVERY_MS, () => this.round());
     this.round();
   }
 

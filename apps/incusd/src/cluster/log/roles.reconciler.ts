@@ -3,11 +3,12 @@ import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import { handOver } from './hand-over.js';
 import type { Peers } from '../../member/peers.js';
 import { presenceIn } from '../../member/presence.js';
 import { successorOfWitness, voterDomainOf } from './witness-roles.js';
-import { everyRound } from '../../member/rounds.js';
+import { rounds } from '../../member/rounds.js';
 import { type MemberFacts, nextChange } from './voter-choice.js';
 
 const EVERY_MS = 500;
@@ -21,8 +22,10 @@ const VOTER_PATIENCE_MS = 5_000;
  * the next round sees the result.
  */
 export class RolesReconciler {
-  private endRounds = (): void => undefined;
-  private isBusy = false;
+  private readonly loop = new Loop(
+    () => this.round(),
+    (err) => this.log.debug({ err }, 'could not rebalance database roles'),
+  );
   private nextTransferMs = 0;
   /** Since when the disks of members are full, by `performance.now`. */
   private readonly fullSinceMs = new Map<string, number>();
@@ -35,15 +38,11 @@ export class RolesReconciler {
   ) {}
 
   start(): void {
-    this.endRounds = everyRound(
-      () => this.store.log,
-      EVERY_MS,
-      () => void this.round(),
-    );
+    this.loop.every(rounds(this.store, EVERY_MS));
   }
 
   stop(): void {
-    this.endRounds();
+    this.loop.cancel();
   }
 
   /**
@@ -64,20 +63,12 @@ export class RolesReconciler {
   }
 
   private async round(): Promise<void> {
-    if (this.isBusy) return;
-    this.isBusy = true;
-    try {
-      const status = this.store.log.status();
-      this.noteFullDisks(status);
-      if (status.role === 'leader' && this.fullSinceMs.has(status.self) && (await this.leaveTheLead(status))) return;
-      if (status.role === 'leader' && (await this.leaveToServer(status))) return;
-      const change = status.role === 'leader' ? nextChange(status, this.votersMax(), this.factsOf()) : undefined;
-      if (change !== undefined) await this.store.log.change(change);
-    } catch (error) {
-      this.log.debug({ err: error }, 'could not rebalance database roles');
-    } finally {
-      this.isBusy = false;
-    }
+    const status = this.store.log.status();
+    this.noteFullDisks(status);
+    if (status.role === 'leader' && this.fullSinceMs.has(status.self) && (await this.leaveTheLead(status))) return;
+    if (status.role === 'leader' && (await this.leaveToServer(status))) return;
+    const change = status.role === 'leader' ? nextChange(status, this.votersMax(), this.factsOf()) : undefined;
+    if (change !== undefined) await this.store.log.change(change);
   }
 
   private noteFullDisks(status: LogStatus): void {

@@ -6,6 +6,7 @@ import { findClusterCertificate, putClusterCertificate } from '@incus/db/reposit
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { fingerprintOfPem, ServerCertificate, type ShownCertificate } from '../../member/certificate.js';
 import { StoreOf } from '../../store.port.js';
@@ -94,6 +95,6 @@ export class ClusterCertificateService {
 
 /** @returns The fingerprint. @throws Fault `invalid` unless the texts are a certificate and its key */
 function checkPair(certificate: string, key: string): string {
-  checkKeyPair({ pem: certificate, name: 'The certificate' }, { pem: key, name: 'The key' }, Date.now());
+  checkKeyPair({ pem: certificate, name: 'The certificate' }, { pem: key, name: 'The key' }, clock.nowMs());
   return fingerprintOfPem(certificate);
 }

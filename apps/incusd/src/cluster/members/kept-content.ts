@@ -7,6 +7,7 @@ import { type MemberContent, putOwnContent, putSurroundings, readMemberContent }
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { type MemberSettings, settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import type { Paths } from '../../config/settings.js';
 import type { Log } from '../../log.js';
 import type { ServerCertificate } from '../../member/certificate.js';
@@ -46,7 +47,7 @@ export async function takeKeptContent(
 
 function readKept(path: string, { fingerprint }: ServerCertificate): { content: MemberContent; settings: MemberSettings } | undefined {
   try {
-    return readMemberIn(path, fingerprint, Date.now(), (view, node) => ({
+    return readMemberIn(path, fingerprint, clock.nowMs(), (view, node) => ({
       content: readMemberContent(view, node.id, isSharedPool),
       settings: settingsOfMember(view, node),
     }));

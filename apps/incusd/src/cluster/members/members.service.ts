@@ -18,6 +18,7 @@ import {
 import type { Store } from '@incus/db/store/store.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
@@ -52,12 +53,7 @@ export class MembersService {
   ) {}
 
   start(): void {
-    // A join replaces the log, so look it up each time.
-    this.endRounds = everyRound(
-      () => this.store.log,
-      500,
-      () => this.watchHealth(),
-    );
+    this.endRounds = everyRound(this.store, 500, () => this.watchHealth());
   }
 
   stop(): void {
@@ -110,7 +106,7 @@ export class MembersService {
     const member = node.identity?.member ?? '';
     const [sinceHeartbeatMs, hasLeft] = [this.peers.sinceHeartbeatMs(member), this.peers.hasLeft(member)];
     const phase = this.peers.presenceOf(node)?.phase;
-    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, nowMs: Date.now() }, offlineMs);
+    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, nowMs: clock.nowMs() }, offlineMs);
     // Other members may still reach it: only the leader's view counts for the cluster.
     if (health.isReachable || status.leader === status.self) return health;
     return { ...health, message: `${health.message}, as seen from ${this.thisMember.name}` };

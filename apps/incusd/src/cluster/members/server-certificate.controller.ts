@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { invalid } from '@incus/base/fault.js';
 import { checkKeyPair } from '@incus/client/pem-file.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { type Reply, sync } from '../../http/reply.js';
 import { Json } from '../../http/request.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -25,7 +26,7 @@ export class ServerCertificateController {
   replace(@Json(KeyPairSchema) pair: z.infer<typeof KeyPairSchema>): Reply {
     if (this.thisMember.isClustered) throw invalid('This server is in a cluster. Use "incus cluster update-certificate"');
     refuseWhileAcmeIsOn(this.store);
-    checkKeyPair({ pem: pair.certificate, name: 'The certificate' }, { pem: pair.key, name: 'The key' }, Date.now());
+    checkKeyPair({ pem: pair.certificate, name: 'The certificate' }, { pem: pair.key, name: 'The key' }, clock.nowMs());
     this.installer.replaceOwn(pair);
     return sync();
   }

@@ -35,11 +35,7 @@ export class PeerEvents {
 
   start(): void {
     this.round();
-    this.endRounds = everyRound(
-      () => this.store.log,
-      EVERY_MS,
-      () => this.round(),
-    );
+    this.endRounds = everyRound(this.store, EVERY_MS, () => this.round());
   }
 
   stop(): void {

@@ -1,7 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { EtcdFolder } from '@incus/cluster/etcd/etcd-folder.js';
 import { memberId } from '@incus/cluster/raft/types.js';
@@ -12,6 +11,7 @@ import type { Paths } from '../../config/settings.js';
 import type { Log } from '../../log.js';
 import { clusterFiles, loadCertificate, type ServerCertificate } from '../../member/certificate.js';
 import type { RenewedPlace } from '../../member/joining-messages.js';
+import { retrying } from '../../retries.js';
 import { Introducers } from '../join/introducers.js';
 import { isOnEtcd, newEtcdFolder } from '../log/etcd-engine.js';
 import type { MemberLogs } from '../log/member-log.js';
@@ -73,22 +73,17 @@ export async function renewLog(reason: unknown, { local, paths, identity, logs, 
   await rm(markOf(paths));
 }
 
-async function askForPlace(introducers: Introducers, log: Log): Promise<RenewedPlace & { readonly member: string }> {
-  for (let told = ''; ; ) {
-    // A member that answered late may have admitted the previous id, and log ids are never reused.
-    let member = '';
-    try {
-      const request = () => ({ member: (member = freshId()) });
-      const place = await introducers.ask({ name: 'renewLog', request, timeoutMs: ANSWER_MS }, isDismissal);
-      return { ...place, member };
-    } catch (error) {
-      if (isDismissal(error)) throw dismissed(error);
-      if (messageOf(error) !== told)
-        log.warn({ err: error, addresses: introducers.addresses }, 'waiting for other members to send a new log');
-      told = messageOf(error);
-      await pause(ASK_AGAIN_MS);
-    }
-  }
+function askForPlace(introducers: Introducers, log: Log): Promise<RenewedPlace & { readonly member: string }> {
+  // A member that answered late may have admitted the previous id, and log ids are never reused.
+  let [member, told] = ['', ''];
+  const call = { name: 'renewLog', request: () => ({ member: (member = freshId()) }), timeoutMs: ANSWER_MS } as const;
+  const ask = async () => ({ ...(await introducers.ask(call, isDismissal)), member });
+  return retrying(ask, (err) => {
+    if (isDismissal(err)) throw dismissed(err);
+    if (messageOf(err) !== told) log.warn({ err, addresses: introducers.addresses }, 'waiting for other members to send a new log');
+    told = messageOf(err);
+    return ASK_AGAIN_MS;
+  });
 }
 
 /** Keeps the latest damaged log for diagnosis. */

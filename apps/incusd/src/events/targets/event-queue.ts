@@ -1,4 +1,5 @@
 import { messageOf } from '@incus/base/fault.js';
+import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 
 /** Events that arrive within this time are sent together. */
@@ -57,7 +58,7 @@ export class EventQueue<T> {
 
   /** Sends what is waiting, until the first failure. */
   async close(): Promise<void> {
-    this.closingUntilMs = Date.now() + CLOSING_MS;
+    this.closingUntilMs = clock.nowMs() + CLOSING_MS;
     clearTimeout(this.timer);
     await (this.sending ?? this.sendAll());
     if (this.pending > 0) this.drop(this.pending, 'the target was closed');
@@ -71,16 +72,16 @@ export class EventQueue<T> {
 
   private sendAfter(delayMs: number): void {
     if (this.closingUntilMs !== undefined) return;
-    this.timer ??= setTimeout(() => {
+    this.timer ??= clock.after(delayMs, () => {
       this.sending = this.sendAll().finally(() => {
         this.sending = this.timer = undefined;
         if (this.pending > 0) this.sendAfter(this.batch.length > 0 ? RETRIED_MS : GATHERED_MS);
       });
-    }, delayMs).unref();
+    });
   }
 
   private async sendAll(): Promise<void> {
-    while (this.pending > 0 && Date.now() < (this.closingUntilMs ?? Number.POSITIVE_INFINITY)) {
+    while (this.pending > 0 && clock.nowMs() < (this.closingUntilMs ?? Number.POSITIVE_INFINITY)) {
       if (this.batch.length === 0) this.batch = this.takeBatch();
       if (!(await this.attempt())) return;
       this.batch = [];
@@ -128,7 +129,7 @@ export class EventQueue<T> {
     const { dropped } = this;
     if (dropped.events === 0) return;
     this.dropped = { events: 0, reason: '' };
-    this.reportPause = setTimeout(() => this.report(), REPORTED_MS).unref();
+    this.reportPause = clock.after(REPORTED_MS, () => this.report());
     this.log.error(dropped, 'dropped events for the logging target');
   }
 }

@@ -7,6 +7,7 @@ import type { Event, EventLogging } from '@incus/api/server/event.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { parseSyslogAddress, type SyslogAddress, syslogFacility } from '@incus/api/server/syslog-config.js';
 import { systemTrust } from '@incus/client/web/authorities.js';
+import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 import type { EventTarget } from './event-target.js';
 import { EventQueue, EventsRefused } from './event-queue.js';
@@ -74,7 +75,7 @@ export class SyslogTarget implements EventTarget {
     const open = this.connection?.writable === true ? this.connection : undefined;
     const socket = open ?? this.connect(address);
     this.connection = socket;
-    const timer = setTimeout(() => socket.destroy(new Error('the server did not accept the events within 10 s')), ANSWER_MS);
+    const timer = clock.after(ANSWER_MS, () => socket.destroy(new Error('the server did not accept the events within 10 s')));
     try {
       if (open === undefined) await once(socket, address.protocol === 'tls' ? 'secureConnect' : 'connect');
       await new Promise<void>((resolve, reject) => {

@@ -3,6 +3,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { MembersService } from '../../cluster/members/members.service.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -47,10 +48,10 @@ export class MemberSurvey {
     // A call would wait for a member that restarts.
     if (!this.peers.isReachable(node) || (!isSelf && isPaused(this.peers.presenceOf(node)))) return this.silence(node);
     if (!isSelf && !this.peers.gate.answers(node, 'health')) return { kind: 'older' };
-    const askedMs = Date.now();
+    const askedMs = clock.nowMs();
     try {
       const facts = await (isSelf ? this.own.read() : this.peers.call(node, 'health', undefined, { timeoutMs: MEMBER_MS }));
-      return { kind: 'facts', facts, askedMs, answeredMs: Date.now() };
+      return { kind: 'facts', facts, askedMs, answeredMs: clock.nowMs() };
     } catch (error) {
       return this.peers.isReachable(node) ? { kind: 'error', message: messageOf(error) } : this.silence(node);
     }

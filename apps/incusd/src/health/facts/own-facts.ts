@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { within } from '@incus/cluster/runtime/within.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import type { DiskFacts, MemberFacts } from '../../member/member-facts.js';
 import { StoreOf } from '../../store.port.js';
@@ -21,7 +22,7 @@ export class OwnFacts {
   ) {}
 
   async read(): Promise<MemberFacts> {
-    const receivedMs = Date.now();
+    const receivedMs = clock.nowMs();
     const { service } = this.store.log;
     const [isCurrent = false, disk, workload, etcd] = await Promise.all([
       within(this.store.log.readBarrier(), PROBE_MS),
@@ -30,6 +31,6 @@ export class OwnFacts {
       service?.inspect().then((state) => ({ ...state, certificates: service.certificates() })),
     ]);
     const { applied, commit, unapplied } = this.store.log.status();
-    return { ...workload, disk, etcd, replica: { isCurrent, applied, commit, unapplied }, clock: { receivedMs, sentMs: Date.now() } };
+    return { ...workload, disk, etcd, replica: { isCurrent, applied, commit, unapplied }, clock: { receivedMs, sentMs: clock.nowMs() } };
   }
 }

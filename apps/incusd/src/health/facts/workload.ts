@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { clock } from '../../clock.js';
 import { InstanceAclsReconciler } from '../../instances/update/instance-acls.reconciler.js';
 import type { WorkloadFacts } from '../../member/member-facts.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
@@ -25,7 +26,7 @@ export class Workload {
       failures: [...this.poolsReconciler.failed, ...this.networksReconciler.failed, ...this.aclsReconciler.failed],
       instances: this.instances.read(),
       unhealthy: this.instances.unhealthy(),
-      snapshots: await this.snapshots.read(Date.now()),
+      snapshots: await this.snapshots.read(clock.nowMs()),
     };
   }
 }

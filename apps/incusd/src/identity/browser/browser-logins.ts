@@ -5,6 +5,7 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { Identity } from '../../access/caller.js';
 import { TlsConnections } from '../../access/tls-connections.js';
 import type { TrustStore } from '../../access/trust.js';
+import { clock } from '../../clock.js';
 import type { VersionGate } from '../../member/version-gate.js';
 import { hashOf, TIMER_MAX_MS } from '../tokens/token-holders.js';
 import { cookieSecretsOf } from './login-cookie.js';
@@ -63,8 +64,8 @@ export class BrowserLogins {
   }
 
   private awaitExpiry(uuid: string, endMs: number): void {
-    const onTime = (): void => (endMs <= Date.now() ? this.end(uuid) : this.awaitExpiry(uuid, endMs));
-    this.used.set(uuid, setTimeout(onTime, Math.min(endMs - Date.now(), TIMER_MAX_MS)).unref());
+    const onTime = (): void => (endMs <= clock.nowMs() ? this.end(uuid) : this.awaitExpiry(uuid, endMs));
+    this.used.set(uuid, clock.after(Math.min(endMs - clock.nowMs(), TIMER_MAX_MS), onTime));
   }
 
   private check(uuid: string): void {

@@ -6,6 +6,7 @@ import type { AuthLoginLinksPost, AuthLoginProof, AuthMethods } from '@incus/api
 import { AuthLoginLinksPostSchema, AuthLoginPostSchema } from '@incus/api/access/auth-login.schema.js';
 import { decode } from '@incus/api/values/decode.js';
 import { isTrusted } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { readJson } from '../../http/body.js';
 import { filtered } from '../../http/list.js';
 import { type Reply, sync } from '../../http/reply.js';
@@ -55,7 +56,7 @@ export class AuthLoginsController {
     if (visitor.site === undefined) throw invalid('A login needs HTTPS');
     if (!isTrusted(visitor.caller)) visitor.audit({ user: '', protocol: token === '' ? 'passkey' : 'link' });
     const { proof, cookie, expiresAt } = await (token === '' ? this.passkeys.logIn(visitor, passkey) : this.links.logIn(visitor, token));
-    const maxAgeS = Math.ceil((Date.parse(expiresAt) - Date.now()) / 1000);
+    const maxAgeS = Math.ceil((Date.parse(expiresAt) - clock.nowMs()) / 1000);
     const headers = { ...NO_STORE, 'set-cookie': loginCookie(visitor.site, cookie, maxAgeS) };
     return sync({ proof, expires_at: expiresAt } satisfies AuthLoginProof, undefined, headers);
   }

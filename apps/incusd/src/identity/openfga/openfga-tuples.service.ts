@@ -8,6 +8,7 @@ import { type ObjectType, projectObject, SERVER } from '../../access/entitlement
 import { OpenFgaClient, type Tuple } from '../../access/openfga/openfga-client.js';
 import { isNameable, objectId } from '../../access/openfga/openfga-object.js';
 import { openFgaSettings } from '../../access/openfga/openfga-settings.js';
+import { clock } from '../../clock.js';
 import { serviceClient } from '../../config/outgoing-calls.js';
 import { Log } from '../../log.js';
 import { LeaderDuty } from '../../member/leader-duty.js';
@@ -102,7 +103,7 @@ export class OpenFgaTuples {
 
   private presentNow(): Present | undefined {
     const { present } = this;
-    const isGood = present?.term === this.store.log.status().term && Date.now() - present.atMs < COMPARED_MS;
+    const isGood = present?.term === this.store.log.status().term && clock.nowMs() - present.atMs < COMPARED_MS;
     return isGood ? present : undefined;
   }
 
@@ -125,7 +126,7 @@ export class OpenFgaTuples {
   private async read(client: OpenFgaClient): Promise<Present> {
     const { term } = this.store.log.status();
     const tuples = (await client.tuples()).filter(isOwn);
-    return { tuples: new Map(tuples.map((tuple) => [keyOf(tuple), tuple])), atMs: Date.now(), term };
+    return { tuples: new Map(tuples.map((tuple) => [keyOf(tuple), tuple])), atMs: clock.nowMs(), term };
   }
 
   private warnOfTags(lacksTags: boolean): void {

@@ -6,6 +6,7 @@ import { type AuthTokenRecord, noteAuthTokenUse } from '@incus/db/repositories/a
 import type { Store } from '@incus/db/store/store.js';
 import type { Identity, RolesOfGroups } from '../../access/caller.js';
 import type { GroupRights } from '../../access/group-rights.js';
+import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 
 /** Tells tokens from those of OpenID Connect, and lets scanners find one that was published by mistake. */
@@ -41,7 +42,11 @@ export class TokenHolders {
     if (leftMs <= 0) throw new Fault('unauthenticated', `Failed to authenticate: token ${quote(name)} expired at ${expiresAt ?? ''}`);
     const subject = { kind: 'token', name } as const;
     const roles: RolesOfGroups = this.groups.admit(subject, request, response) ?? this.groups.of([]);
-    if (leftMs < TIMER_MAX_MS && !this.expiries.has(name)) this.expiries.set(name, setTimeout(() => this.expire(name), leftMs).unref());
+    if (leftMs < TIMER_MAX_MS && !this.expiries.has(name))
+      this.expiries.set(
+        name,
+        clock.after(leftMs, () => this.expire(name)),
+      );
     this.noteUse(token);
     return { kind: 'token', name, roles };
   }

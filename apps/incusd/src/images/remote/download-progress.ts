@@ -1,4 +1,5 @@
 import { formatByteSize } from '@incus/api/values/units.js';
+import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 import type { OnProgress } from './remote-server.js';
 
@@ -6,7 +7,7 @@ import type { OnProgress } from './remote-server.js';
 const INTERVAL_MS = 250;
 
 /** Shows on an operation how far a download is, in the contract's words. */
-export function downloadProgress(operation: Operation | undefined, nowMs: () => number = Date.now): OnProgress {
+export function downloadProgress(operation: Operation | undefined, nowMs: () => number = clock.nowMs): OnProgress {
   if (operation === undefined) return () => undefined;
   let nextMs = 0;
   let current = { part: '', startedMs: nowMs() };

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { ImageExportPost } from '@incus/api/images/image.js';
@@ -9,6 +8,7 @@ import { WebTransport } from '@incus/client/web/web-transport.js';
 import { getImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
@@ -74,7 +74,7 @@ async function waitFor(client: IncusClient, operation: OperationRecord, signal: 
     const { value } = await client.get<OperationRecord>(path`/1.0/operations/${operation.id}/wait`, { query, signal });
     if (value.status_code === 200) return;
     if (value.status_code >= 400) throw new Fault('internal', `Failed operation "${value.status}": "${value.err}"`);
-    await pause(100, undefined, { signal }).catch((error: unknown) => {
+    await clock.sleep(100, signal).catch((error: unknown) => {
       throw new Fault('internal', `Cancelled: ${messageOf(error)}`);
     });
   }

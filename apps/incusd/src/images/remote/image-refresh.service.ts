@@ -15,6 +15,7 @@ import { getProject } from '@incus/db/repositories/projects/projects.repository.
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { Loop } from '../../loop.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { Log } from '../../log.js';
 import type { Operation } from '../../operations/operation.js';
@@ -37,10 +38,13 @@ const FETCH_MS = 30 * 60_000;
  */
 @Injectable()
 export class ImageRefreshService {
-  private timer: NodeJS.Timeout | undefined;
+  private readonly updates = new Loop(
+    () => this.updateInOperation(this.hours++),
+    (err) => this.log.error({ err }, 'could not look for updates of images; the next hour retries it'),
+  );
   private readonly stopped = new AbortController();
   private readonly turns = new Locks();
-  private running: Promise<void> = Promise.resolve();
+  private hours = 0;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -54,22 +58,13 @@ export class ImageRefreshService {
 
   /** The daemon must listen by then: what is updated may be wanted from it at once. */
   start(): void {
-    let hours = 0;
-    const update = (): void => {
-      const now = hours++;
-      this.running = this.running
-        .then(() => this.updateInOperation(now))
-        .catch((error: unknown) => this.log.error({ err: error }, 'could not look for updates of images; the next hour retries it'));
-    };
-    update();
-    this.timer = setInterval(update, HOUR_MS);
-    this.timer.unref();
+    this.updates.every(HOUR_MS);
+    void this.updates.now();
   }
 
   async stop(): Promise<void> {
-    clearInterval(this.timer);
     this.stopped.abort();
-    await this.running;
+    await this.updates.stop();
   }
 
   /** `POST /1.0/images/{fingerprint}/refresh`. That an image has no origin is the operation's failure, not the request's. */

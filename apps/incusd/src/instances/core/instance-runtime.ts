@@ -6,6 +6,7 @@ import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js
 import { type InstanceRecord, findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { Locks } from '@incus/base/locks.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
 import type { Trial } from './trial.js';
@@ -291,7 +292,7 @@ export class InstanceRuntime {
   untilStopped(id: number, timeoutMs: number | undefined): Promise<boolean> {
     if (!this.running.has(id)) return Promise.resolve(true);
     return new Promise((resolve) => {
-      const timer = timeoutMs === undefined ? undefined : setTimeout(() => resolve(false), timeoutMs);
+      const timer = timeoutMs === undefined ? undefined : clock.after(timeoutMs, () => resolve(false));
       const waiting = this.waiting.get(id) ?? [];
       waiting.push(() => {
         clearTimeout(timer);

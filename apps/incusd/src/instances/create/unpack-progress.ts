@@ -1,5 +1,6 @@
 import { formatByteSize } from '@incus/api/values/units.js';
 import type { ProgressReport } from '@incus/drivers/storage/contract/images.js';
+import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 
 /** Clients redraw a line for every update, so a few per second are enough. */
@@ -7,10 +8,10 @@ const PROGRESS_INTERVAL_MS = 250;
 
 /** Reports the progress of unpacking an image, in the format of Incus. */
 export function unpackProgressOn(operation: Pick<Operation, 'updateMetadata'>): (report: ProgressReport) => void {
-  let announcedAtMs = Date.now();
+  let announcedAtMs = clock.nowMs();
   let isReadWhole = false;
   return (report) => {
-    const nowMs = Date.now();
+    const nowMs = clock.nowMs();
     // 100% is reported immediately and only once, although files are still being written.
     const isNews = report.percent === 100 && !isReadWhole;
     if (nowMs - announcedAtMs < PROGRESS_INTERVAL_MS && !isNews) return;

@@ -16,6 +16,7 @@ import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@i
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isMissing } from '@incus/drivers/host/files/if-present.js';
 import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
+import { clock } from '../../clock.js';
 import { within } from '../../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
@@ -101,9 +102,7 @@ export class DescriptionKeeper {
   async stop(): Promise<void> {
     this.unwatch?.();
     // The database may be lost before the next start.
-    let timer: NodeJS.Timeout | undefined;
-    await Promise.race([this.written(), new Promise((resolve) => (timer = setTimeout(resolve, FLUSH_MS)))]);
-    clearTimeout(timer);
+    await within(FLUSH_MS, this.written());
     this.isStopping = true;
     // Waits only for the current write, not for busy instances: the next daemon resumes from the recorded revision.
     await this.oneByOne.run('file', () => Promise.resolve());
@@ -168,7 +167,7 @@ export class DescriptionKeeper {
     let before: number;
     do {
       before = this.heard;
-      await new Promise((resolve) => setTimeout(resolve, settleMs));
+      await new Promise<void>((resolve) => void clock.after(settleMs, resolve));
     } while (this.heard !== before && !this.isStopping && performance.now() < untilMs);
   }
 

@@ -1,10 +1,10 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { MemoryShortfall } from '@incus/drivers/instance/guest-reports.js';
 import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
@@ -42,7 +42,7 @@ export class Balloons {
   /** Waits some seconds for the guest after a change of its limit. Never fails. @returns The warning, if there is one. */
   async follow(before: InstanceRecord, after: InstanceRecord): Promise<string | undefined> {
     if (before.expandedConfig['limits.memory'] === after.expandedConfig['limits.memory']) return undefined;
-    for (let poll = 0; poll < POLLS && (await this.shortfall(after)) !== undefined; poll++) await pause(POLL_MS);
+    for (let poll = 0; poll < POLLS && (await this.shortfall(after)) !== undefined; poll++) await clock.sleep(POLL_MS);
     return this.check(after);
   }
 
@@ -56,7 +56,11 @@ export class Balloons {
     }
     const message = `Instance ${quote(name)} still has ${mebibytes(found.actualBytes)} of memory instead of ${mebibytes(found.wantedBytes)}: its guest needs the memory, or has no balloon driver. Restart it to apply the limit`;
     this.warnings.report({ kind: 'memoryNotReleased', message, entity: { type: 'instance', id } });
-    if (!this.timers.has(id)) this.timers.set(id, setInterval(() => void this.lookAgain(id), LOOK_AGAIN_MS).unref());
+    if (!this.timers.has(id))
+      this.timers.set(
+        id,
+        clock.every(LOOK_AGAIN_MS, () => void this.lookAgain(id)),
+      );
     return message;
   }
 

@@ -7,6 +7,7 @@ import type { Store } from '@incus/db/store/store.js';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
 import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
+import { clock } from '../../clock.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
@@ -157,7 +158,7 @@ export class GuestProblems {
     );
     const text = describe(problem, places.join(' and ') || 'one of its disks');
     const mayRecover = problem.isHalted && (problem.kind === 'no-space' || problem.kind === 'io-error');
-    this.known.set(id, { problem, text, retries: mayRecover ? setInterval(() => this.retry(id), RESUME_MS).unref() : undefined });
+    this.known.set(id, { problem, text, retries: mayRecover ? clock.every(RESUME_MS, () => this.retry(id)) : undefined });
     this.log.warn({ instance: name, project, reason: text }, 'a VM has a problem');
     this.warnings.report({ kind: 'guestFailing', message: `Instance ${quote(name)}: ${text}`, entity: { type: 'instance', id } });
     this.writeLog(instance, text);

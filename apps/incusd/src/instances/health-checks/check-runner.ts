@@ -1,5 +1,5 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { HealthCheck } from '@incus/api/instances/health-check.js';
+import { clock } from '../../clock.js';
 import { ProjectSlots } from '../../operations/project-slots.js';
 import { type ProbedGuest, probeFailure, type ProbeResult, runProbes } from './probes.js';
 
@@ -18,8 +18,7 @@ export class CheckRunner {
   /** Resolves when the project may run one more check, with the function that ends it. @throws the reason of the signal */
   admit(project: string, signal: AbortSignal): Promise<() => void> {
     return new Promise((resolve, reject) => {
-      const hold = (): Promise<unknown> =>
-        Promise.all([new Promise<void>((end) => resolve(end)), pause(SLOT_HELD_MS, undefined, { ref: false })]);
+      const hold = (): Promise<unknown> => Promise.all([new Promise<void>((end) => resolve(end)), clock.sleep(SLOT_HELD_MS)]);
       this.slots.run(project, signal, hold).catch(reject);
     });
   }
@@ -30,10 +29,10 @@ export class CheckRunner {
     this.unfinished.add(guest.handle);
     const killed = new AbortController();
     const kill = (): void => killed.abort();
-    const timer = setTimeout(kill, timeoutMs);
+    const timer = clock.after(timeoutMs, kill);
     signal.addEventListener('abort', kill);
     const givenUp = new Promise<undefined>((resolve) => {
-      killed.signal.addEventListener('abort', () => setTimeout(() => resolve(undefined), END_WAIT_MS).unref());
+      killed.signal.addEventListener('abort', () => clock.after(END_WAIT_MS, () => resolve(undefined)));
     });
     const probed = runProbes(guest, probes, killed.signal).finally(() => this.unfinished.delete(guest.handle));
     const result = await Promise.race([probed, givenUp]);

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { healthCheckOf } from '@incus/api/instances/health-check.js';
@@ -6,6 +5,7 @@ import type { InstanceHealth } from '@incus/api/instances/instance-state.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
+import { clock } from '../../clock.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
@@ -91,7 +91,7 @@ export class HealthMonitor {
     this.watches.delete(id);
     if (handle === undefined || instance === undefined || check === undefined) return instance;
     const { project, name, type } = instance;
-    const record = new HealthRecord(check, this.runtime.startedAtMs(id) ?? 0, Date.now());
+    const record = new HealthRecord(check, this.runtime.startedAtMs(id) ?? 0, clock.nowMs());
     const watch = { project, name, type, handle, record, ended: new AbortController() };
     this.watches.set(id, watch);
     void this.repeat(id, watch);
@@ -102,7 +102,7 @@ export class HealthMonitor {
     const { signal } = watch.ended;
     while (!signal.aborted) {
       try {
-        await pause(watch.record.pauseMs(Date.now()), undefined, { signal, ref: false });
+        await clock.sleep(watch.record.pauseMs(clock.nowMs()), signal);
         const end = await this.runner.admit(watch.project, signal);
         await this.checkOnce(id, watch).finally(end);
       } catch (error) {
@@ -115,10 +115,10 @@ export class HealthMonitor {
     const instance = this.follow(id);
     if (instance === undefined || signal.aborted || this.isDisturbed(id)) return;
     const guest = { driver: this.runtime.driver(instance.type), spec: this.specs.known(instance), handle, config: instance.expandedConfig };
-    const atMs = Date.now();
+    const atMs = clock.nowMs();
     const result = await this.runner.run(guest, record.check, signal);
     if (signal.aborted || (!result.passed && this.isDisturbed(id))) return;
-    if (record.note(result, atMs, Date.now()))
+    if (record.note(result, atMs, clock.nowMs()))
       this.events.lifecycle(eventOf(undefined, `instance-${record.health.status}`, instance, { reason: result.message }));
     for (const listener of this.listeners) listener(instance, record.health);
   }

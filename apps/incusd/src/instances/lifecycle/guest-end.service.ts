@@ -3,6 +3,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { StopTarget } from '@incus/drivers/instance/driver.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
@@ -52,7 +53,7 @@ export class GuestEndService {
     if (trial !== undefined) return this.records.release(instance);
     const action = cleanupAction(cleanup, {
       isOnThisMember: instance.nodeId === this.thisMember.id,
-      takeAutoRestart: () => isTrue(instance.expandedConfig['boot.autorestart']) && this.autoRestarts.allow(id, Date.now()),
+      takeAutoRestart: () => isTrue(instance.expandedConfig['boot.autorestart']) && this.autoRestarts.allow(id, clock.nowMs()),
     });
     if (action === 'record-stop')
       return this.records.record(instance, cleanup.killedBy?.record ?? { caller: undefined, event: 'instance-shutdown' });

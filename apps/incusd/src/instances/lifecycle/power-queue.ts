@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
@@ -38,7 +39,7 @@ export class PowerQueue {
   ): Promise<void> {
     const { id } = instance;
     const request: WaitingRequest = { instance, record };
-    const timer = graceMs === undefined ? undefined : setTimeout(() => this.send(id, { kind: 'grace-expired', request }), graceMs);
+    const timer = graceMs === undefined ? undefined : clock.after(graceMs, () => this.send(id, { kind: 'grace-expired', request }));
     const endWait = (): void => {
       clearTimeout(timer);
       this.send(id, { kind: 'wait-ended', request });

@@ -3,6 +3,7 @@ import { publicMessageOf } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
@@ -56,7 +57,7 @@ export class StartRetries {
     this.warnings.report({ kind: 'autostartFailure', message, entity: { type: 'instance', id } });
     const retry = (): void => void this.retry(instance).catch((next: unknown) => this.failed(instance, attempts + 1, next));
     clearTimeout(this.timers.get(id));
-    this.timers.set(id, setTimeout(retry, this.pauseAfterMs(attempts)).unref());
+    this.timers.set(id, clock.after(this.pauseAfterMs(attempts), retry));
   }
 
   private retry(given: InstanceRecord): Promise<void> {

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { clock } from '../../clock.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
@@ -29,7 +30,7 @@ export class UnhealthyRestarts {
 
   start(): void {
     this.stopListening = this.monitor.onResult((instance) => {
-      if (!this.needsRestart(instance) || this.runtime.isBusy(instance.id) || !this.backOff.isDue(instance.id, Date.now())) return;
+      if (!this.needsRestart(instance) || this.runtime.isBusy(instance.id) || !this.backOff.isDue(instance.id, clock.nowMs())) return;
       this.operations.begin(undefined, {
         description: 'Restarting unhealthy instance',
         project: instance.project,
@@ -61,7 +62,7 @@ export class UnhealthyRestarts {
         await this.stops.interruptWithin(instance, hostShutdownMs(instance));
         await this.starts.begin(instance);
       } finally {
-        this.backOff.note(instance.id, Date.now());
+        this.backOff.note(instance.id, clock.nowMs());
       }
     });
   }

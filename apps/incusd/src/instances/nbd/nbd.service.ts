@@ -1,5 +1,4 @@
 import type { Duplex } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault, invalid, notImplemented } from '@incus/base/fault.js';
@@ -7,6 +6,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { NbdExport, NbdServer } from '@incus/drivers/instance/capabilities/nbd.js';
 import type { Caller } from '../../access/caller.js';
+import { within } from '../../deadline.js';
 import { Log } from '../../log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { NamedVolume } from '../../storage/core/volume-names.js';
@@ -48,7 +48,7 @@ export class NbdService {
 
   async stop(): Promise<void> {
     const ended = Promise.all([...this.sessions].map((session) => session.end()));
-    await Promise.race([ended, pause(STOP_WAIT_MS, undefined, { ref: false })]);
+    await within(STOP_WAIT_MS, ended);
   }
 
   /** Each disk is an export with the name of its device. @param reuse Joins the open session, and sees its point in time. */

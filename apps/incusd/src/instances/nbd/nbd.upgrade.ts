@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import { isTrue } from '@incus/api/values/go-text.js';
+import { clock } from '../../clock.js';
 import { relay } from '../../http/relay.js';
 import type { Upgrade, UpgradeRoute } from '../../http/upgrades.js';
 import type { NbdService } from './nbd.service.js';
@@ -15,7 +15,7 @@ const route = (path: RegExp, connect: (upgrade: Upgrade) => Promise<Duplex>): Up
     const server = await connect(upgrade);
     try {
       const client = upgrade.acceptRaw('nbd');
-      await pause(GREETING_DELAY_MS);
+      await clock.sleep(GREETING_DELAY_MS);
       await relay(client, server);
     } finally {
       server.destroy();

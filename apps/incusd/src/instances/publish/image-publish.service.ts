@@ -8,7 +8,6 @@ import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { isUnsetTimestamp } from '@incus/api/values/time.js';
-import { formatByteSize } from '@incus/api/values/units.js';
 import { getInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -20,6 +19,8 @@ import { compressionError, packImage, packSplitImage } from '@incus/drivers/imag
 import { METADATA_BYTES_MAX } from '@incus/drivers/image/template/templates.js';
 import { checkLayout } from '@incus/drivers/storage/layout/layout-check.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
+import { byteProgress } from '../../operations/byte-progress.js';
 import { withOwnDefaults } from '../core/image-defaults.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { instanceKey } from '../../access/qualified-names.js';
@@ -136,7 +137,7 @@ export class ImagePublishService {
     const inherited = await readMetadata(volumePath);
     return {
       architecture: architectureOf(instance.architecture),
-      creation_date: Math.floor(Date.now() / 1000),
+      creation_date: Math.floor(clock.nowMs() / 1000),
       expiry_date: isUnsetTimestamp(post.expires_at) ? (inherited?.expiry_date ?? 0) : Math.floor(Date.parse(post.expires_at) / 1000),
       properties: { ...withOwnDefaults(inherited?.properties ?? {}, instance.expandedConfig), ...post.properties },
       templates: inherited?.templates ?? {},
@@ -156,16 +157,10 @@ function checkCompression(commandLine: string): void {
 }
 
 function progressOn(operation: Operation): (packedBytes: number) => void {
-  const startedAtMs = Date.now();
-  let announcedAtMs = startedAtMs;
-  return (packedBytes) => {
-    const nowMs = Date.now();
-    if (nowMs - announcedAtMs < PROGRESS_INTERVAL_MS) return;
-    announcedAtMs = nowMs;
-    const speed = Math.round((packedBytes * 1000) / (nowMs - startedAtMs));
+  return byteProgress(PROGRESS_INTERVAL_MS, (text, bytes, speed) =>
     operation.updateMetadata({
-      create_image_from_container_pack_progress: `Image pack: ${formatByteSize(packedBytes)} (${formatByteSize(speed)}/s)`,
-      progress: { stage: 'create_image_from_container_pack', processed: String(packedBytes), speed: String(speed) },
-    });
-  };
+      create_image_from_container_pack_progress: `Image pack: ${text}`,
+      progress: { stage: 'create_image_from_container_pack', processed: String(bytes), speed: String(speed) },
+    }),
+  );
 }

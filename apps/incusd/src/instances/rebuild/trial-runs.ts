@@ -1,8 +1,8 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { EVERYDAY, Fault, faultFrom } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import type { Trial } from '../core/trial.js';
 import { HealthMonitor } from '../health-checks/health-monitor.js';
@@ -67,7 +67,7 @@ export class TrialRuns {
 
   /** @returns False if the guest has ended. */
   private async works(id: number, signal: AbortSignal): Promise<boolean> {
-    for (const beganMs = performance.now(); this.runtime.isRunning(id); await pause(LOOK_MS)) {
+    for (const beganMs = performance.now(); this.runtime.isRunning(id); await clock.sleep(LOOK_MS)) {
       if (signal.aborted) throw failure('it was cancelled');
       if (this.runtime.isFailing(id)) throw failure('the new version hangs, or is paused by an error');
       const { status = 'healthy', last_check: last } = this.health.of(id) ?? {};

@@ -6,6 +6,7 @@ import { readDocument } from '@incus/drivers/documents/read-document.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents/backup-index.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import { clock } from '../../clock.js';
 import type { UsablePool } from '../../storage/core/usable-pool.js';
 import { DESCRIPTION_FILE } from '../exports/description-keeper.js';
 import type { UnlistedSnapshot } from './reconciled-description.js';
@@ -42,7 +43,7 @@ async function readBounded(path: string): Promise<Buffer | undefined> {
 
 /** Reads the description stored in a snapshot. Never fails: an unreadable snapshot is still recovered, and is reported. */
 export async function inspectSnapshot({ driver, spec }: UsablePool, volume: VolumeRef, name: string): Promise<UnlistedSnapshot> {
-  let createdAtMs = Date.now();
+  let createdAtMs = clock.nowMs();
   try {
     const directory = await driver.snapshots.activate(spec, { ...volume, snapshot: name });
     const [own, parent] = [await stat(directory), await stat(driver.volumes.path(spec, volume))];

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { driverRef } from '../core/driver-ref.js';
@@ -55,7 +56,12 @@ export class GuestDiscovery {
     const spec = driverRef(instance);
     const handle = await driver.recover(spec);
     if (handle === undefined) return driver.release(spec);
-    this.runtime.started(instance.id, handle, instance.lastUsedAt === undefined ? Date.now() : Date.parse(instance.lastUsedAt), undefined);
+    this.runtime.started(
+      instance.id,
+      handle,
+      instance.lastUsedAt === undefined ? clock.nowMs() : Date.parse(instance.lastUsedAt),
+      undefined,
+    );
     if (handle.isUnresponsive !== true) {
       this.runtime.setFrozen(instance.id, await driver.isFrozen(spec));
       return void this.balloons.check(instance);
@@ -66,13 +72,13 @@ export class GuestDiscovery {
 
   /** The rest of the daemon does not wait for an instance that hangs. */
   private probeLater(instance: InstanceRecord): void {
-    const timer = setTimeout(() => {
+    const timer = clock.after(PROBE_MS, () => {
       this.timers.delete(timer);
       void this.probe(instance).catch((error: unknown) => {
         this.log.error({ err: error, instance: instance.name }, 'could not find out whether an instance runs; asking again');
         this.probeLater(instance);
       });
-    }, PROBE_MS).unref();
+    });
     this.timers.add(timer);
   }
 
@@ -87,7 +93,7 @@ export class GuestDiscovery {
     if (handle.isUnresponsive === true) return this.probeLater(instance);
     const isFrozen = await driver.isFrozen(driverRef(instance));
     if (!isAwaited()) return;
-    this.runtime.started(instance.id, handle, this.runtime.startedAtMs(instance.id) ?? Date.now(), undefined);
+    this.runtime.started(instance.id, handle, this.runtime.startedAtMs(instance.id) ?? clock.nowMs(), undefined);
     this.runtime.setFrozen(instance.id, isFrozen);
     this.log.info({ instance: instance.name, project: instance.project }, 'instance responds again');
   }

@@ -6,6 +6,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { clock } from '../../clock.js';
 import { DriverFactsService } from '../../drivers/driver-facts.service.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -71,7 +72,8 @@ export class InstanceAutostart {
       await atOnce(batch, STARTS_AT_ONCE, async (instance) => {
         if (!stopping.aborted) await this.startWithHost(instance, stopping);
       });
-      await delay(startDelayMs(batch.at(-1)), stopping);
+      const delayMs = startDelayMs(batch.at(-1));
+      if (delayMs > 0) await clock.sleep(delayMs, stopping).catch(() => undefined);
     }
   }
 
@@ -127,19 +129,4 @@ export function startBatches(instances: readonly InstanceRecord[]): InstanceReco
     batches.at(-1)?.push(instance);
   }
   return batches;
-}
-
-function delay(ms: number, signal: AbortSignal): Promise<void> {
-  if (ms <= 0) return Promise.resolve();
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms);
-    signal.addEventListener(
-      'abort',
-      () => {
-        clearTimeout(timer);
-        resolve();
-      },
-      { once: true },
-    );
-  });
 }

@@ -7,6 +7,7 @@ import { isFileEntry } from '@incus/drivers/host/devices/udev-files.js';
 import { isMissing } from '@incus/drivers/host/files/if-present.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import { StoreOf } from '../../store.port.js';
 import { awaitedDevices } from '../devices/host/device-nodes.js';
 import { LiveUpdate } from './live-update.service.js';
@@ -30,7 +31,10 @@ export class DeviceMonitor {
   private readonly awaited = new Map<number, Awaited>();
   /** By directory: the nearest existing ancestor of each device node. */
   private readonly watchers = new Map<string, FSWatcher>();
-  private timer: NodeJS.Timeout | undefined;
+  private readonly checks = new Loop(
+    () => this.look(),
+    (err) => this.log.error({ err }, 'could not check the devices of the host'),
+  );
   private stopWatching: () => void = () => undefined;
 
   constructor(
@@ -48,7 +52,7 @@ export class DeviceMonitor {
 
   stop(): void {
     this.stopWatching();
-    clearTimeout(this.timer);
+    this.checks.cancel();
     this.awaited.clear();
     this.watchDirectories();
   }
@@ -61,7 +65,7 @@ export class DeviceMonitor {
     // Check once even without an event, because a device may have changed during the start.
     if (paths.length > 0) this.awaited.set(id, { paths, seen: undefined });
     else this.awaited.delete(id);
-    this.lookSoon();
+    this.checks.after(SETTLE_MS);
   }
 
   /** Forces an update: the device may be gone again, but an instance that was updated in between still has it. */
@@ -70,14 +74,7 @@ export class DeviceMonitor {
       paths.some((awaited) => awaited === path || awaited.startsWith(`${path}/`) || isEntryOf(awaited, path)),
     );
     for (const awaited of concerned) awaited.seen = undefined;
-    if (concerned.length > 0) this.lookSoon();
-  }
-
-  private lookSoon(): void {
-    this.timer ??= setTimeout(() => {
-      this.timer = undefined;
-      this.look();
-    }, SETTLE_MS).unref();
+    if (concerned.length > 0) this.checks.after(SETTLE_MS);
   }
 
   private look(): void {
@@ -115,7 +112,7 @@ export class DeviceMonitor {
         // `change` events fire for every write to a device.
         if (event === 'rename') this.changed(name === null || name === basename(directory) ? directory : join(directory, name));
       });
-      watcher.on('error', () => this.lookSoon());
+      watcher.on('error', () => this.checks.after(SETTLE_MS));
       this.watchers.set(directory, watcher);
       return true;
     } catch (error) {

@@ -7,6 +7,7 @@ import { findNetworkAcl } from '@incus/db/repositories/networks/network-acls.rep
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
+import { Loop } from '../../loop.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
@@ -27,7 +28,10 @@ const RETRY_MS = 10_000;
 export class InstanceAclsReconciler implements AclEnforcer {
   private unwatch: (() => void) | undefined;
   private last: { readonly revision: number; readonly done: Promise<ApplyFailure[]> } | undefined;
-  private retry: NodeJS.Timeout | undefined;
+  private readonly retries = new Loop(
+    () => this.reconcileAgain(),
+    (err) => this.log.error({ err }, 'could not apply ACLs to instances'),
+  );
   /** The revision of the last change of each ACL that changed since the start, by its id. */
   private readonly changedAt = new Map<number, number>();
   /** Any ACL may have changed at this revision: this member skipped commits. */
@@ -52,7 +56,7 @@ export class InstanceAclsReconciler implements AclEnforcer {
         // Another database may have reached the same revision, with other ids.
         this.changedAt.clear();
         this.gapAt = this.store.revision;
-        this.reconcileAgain();
+        void this.retries.now();
       },
     });
     this.reconcileInBackground();
@@ -60,7 +64,7 @@ export class InstanceAclsReconciler implements AclEnforcer {
 
   stop(): void {
     this.unwatch?.();
-    clearTimeout(this.retry);
+    void this.retries.stop();
   }
 
   /** Runs once for each database revision, although both the commit and the waiting client ask for it. */
@@ -88,9 +92,9 @@ export class InstanceAclsReconciler implements AclEnforcer {
     this.reconcile().catch((error: unknown) => this.log.error({ err: error }, 'could not apply ACLs to instances'));
   }
 
-  private reconcileAgain(): void {
+  private reconcileAgain(): Promise<unknown> {
     this.last = undefined;
-    this.reconcileInBackground();
+    return this.reconcile();
   }
 
   /** Includes instances that are starting: they have read their rules already, and get the new ones when the start is over. */
@@ -107,8 +111,8 @@ export class InstanceAclsReconciler implements AclEnforcer {
     await Promise.all(concerned.map((instance) => this.reconcileOne(instance)));
     this.failures.keepOnly(concerned.map(objectOf));
     const failures = this.failures.all;
-    clearTimeout(this.retry);
-    if (failures.length > 0) this.retry = setTimeout(() => this.reconcileAgain(), RETRY_MS).unref();
+    this.retries.cancel();
+    if (failures.length > 0) this.retries.after(RETRY_MS);
     return failures;
   }
 

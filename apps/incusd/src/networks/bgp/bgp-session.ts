@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { messageOf } from '@incus/base/fault.js';
+import { clock } from '../../clock.js';
 import {
   BgpError,
   type BgpMessage,
@@ -56,7 +57,7 @@ export class BgpSession {
     private readonly options: SessionOptions,
     private readonly events: SessionEvents,
   ) {
-    this.holdTimer = setTimeout(() => this.fail(refuse(ERRORS.holdTimerExpired, 'the neighbour does not answer')), OPEN_WAIT_MS);
+    this.holdTimer = clock.after(OPEN_WAIT_MS, () => this.fail(refuse(ERRORS.holdTimerExpired, 'the neighbour does not answer')));
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('error', (error) => this.end(messageOf(error)));
     socket.on('close', () => this.end('the neighbour closed the connection'));
@@ -151,7 +152,7 @@ export class BgpSession {
     this.send(KEEPALIVE);
     this.hold();
     const seconds = this.holdTime;
-    if (seconds > 0) this.keepaliveTimer = setInterval(() => this.send(KEEPALIVE), (seconds * 1000) / 3);
+    if (seconds > 0) this.keepaliveTimer = clock.every((seconds * 1000) / 3, () => this.send(KEEPALIVE));
   }
 
   /** The negotiated hold time: the shorter of the two offers. */
@@ -162,7 +163,7 @@ export class BgpSession {
   private hold(): void {
     clearTimeout(this.holdTimer);
     if (this.holdTime === 0) return;
-    this.holdTimer = setTimeout(() => this.fail(refuse(ERRORS.holdTimerExpired, 'the neighbour is silent')), this.holdTime * 1000);
+    this.holdTimer = clock.after(this.holdTime * 1000, () => this.fail(refuse(ERRORS.holdTimerExpired, 'the neighbour is silent')));
   }
 
   private fail(error: BgpError): void {

@@ -7,6 +7,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { signConnection, signedConnection } from '@incus/drivers/host/sockets/signed-connection.js';
+import { clock } from '../../clock.js';
 import { parseListenAddress } from '../../http/listeners.js';
 import { Log } from '../../log.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -67,7 +68,7 @@ export class BgpSpeaker {
   private nextLook: NodeJS.Timeout | undefined;
   private readonly links = new LinkNeighbours((subject, message) => this.warnOnce(subject, message));
   /** Soon after the start, sessions set the restart flag, so that neighbours keep the routes from before. */
-  private readonly startedAt = Date.now();
+  private readonly startedAt = clock.nowMs();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -93,7 +94,7 @@ export class BgpSpeaker {
       if (this.identity !== undefined && (await this.look()) && this.unwatch !== undefined) follow();
       this.nextLook?.refresh();
     };
-    this.nextLook = setTimeout(() => void lookAgain(), LOOK_MS).unref();
+    this.nextLook = clock.after(LOOK_MS, () => void lookAgain());
   }
 
   /** Reads what changes on the host without a commit. @returns Whether something has changed. */
@@ -257,7 +258,7 @@ export class BgpSpeaker {
       this.log.warn({ neighbour: neighbour.peer.address, reason }, 'no BGP session with a neighbour; retrying');
     neighbour.trouble = reason;
     clearTimeout(neighbour.retry);
-    neighbour.retry = setTimeout(() => void this.call(neighbour), RETRY_MS);
+    neighbour.retry = clock.after(RETRY_MS, () => void this.call(neighbour));
     neighbour.retry.unref();
   }
 
@@ -265,7 +266,7 @@ export class BgpSpeaker {
     if (this.identity === undefined) return void socket.destroy();
     const { asn, routerId } = this.identity;
     const { peer } = neighbour;
-    const isRestarting = Date.now() - this.startedAt < RESTART_MS;
+    const isRestarting = clock.nowMs() - this.startedAt < RESTART_MS;
     // A neighbour that connects although it has a session has restarted and lost that session (RFC 4724, 4.2).
     const stale = isOutgoing ? [] : neighbour.sessions.filter(({ state }) => state === 'established');
     const events: SessionEvents = {
@@ -338,7 +339,7 @@ function besides(address: string, family: 'IPv4' | 'IPv6'): string | undefined {
 
 async function plainConnection({ host, port, timeoutMs }: { host: string; port: number; timeoutMs: number }): Promise<Socket> {
   const socket = connect({ host, port });
-  const timer = setTimeout(() => socket.destroy(new Error(`${host} does not answer`)), timeoutMs);
+  const timer = clock.after(timeoutMs, () => socket.destroy(new Error(`${host} does not answer`)));
   try {
     await once(socket, 'connect');
     return socket;

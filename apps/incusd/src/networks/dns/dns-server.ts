@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, messageOf } from '@incus/base/fault.js';
+import { clock } from '../../clock.js';
 import { parseListenAddress } from '../../http/listeners.js';
 import { Log } from '../../log.js';
 import { ZoneAnswers } from './zone-answers.js';
@@ -115,7 +116,7 @@ export class DnsServer {
 
   private async reply(message: Buffer, from: string, isStream: boolean): Promise<Buffer[]> {
     try {
-      return await this.answers.answer(message, { address: from.replace(/^::ffff:/, ''), isStream }, Date.now());
+      return await this.answers.answer(message, { address: from.replace(/^::ffff:/, ''), isStream }, clock.nowMs());
     } catch (error) {
       this.log.error({ err: error }, 'could not answer a DNS query');
       return [];

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
 import { DEVICE_TABLES } from '../core/device-tables.js';
@@ -59,8 +60,7 @@ export class OverlayReconciler {
     if (this.isStopped || this.isBusy) return;
     clearTimeout(this.timer);
     this.dueMs ??= performance.now() + DELAY_MAX_MS;
-    this.timer = setTimeout(() => void this.compare(), Math.max(0, Math.min(delayMs, this.dueMs - performance.now())));
-    this.timer.unref();
+    this.timer = clock.after(Math.max(0, Math.min(delayMs, this.dueMs - performance.now())), () => void this.compare());
   }
 
   private async compare(): Promise<void> {

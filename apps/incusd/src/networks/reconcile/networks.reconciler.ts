@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import type { ApplyFailure } from '../../member/apply-failures.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
@@ -38,13 +39,15 @@ const TABLES: ReadonlySet<string> = new Set([
  */
 @Injectable()
 export class NetworksReconciler {
-  private retry: NodeJS.Timeout | undefined;
+  private readonly retries = new Loop(
+    () => this.retryNow(),
+    (err) => this.log.error({ err }, 'could not apply a network to this member'),
+  );
   private unwatch: (() => void) | undefined;
   /** The member is evacuated: its networks stay down until it is restored. */
   private isSuspended = false;
   /** The database is being replaced, so its content must not be applied. */
   private isHeld = false;
-  private isStopped = false;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -59,7 +62,7 @@ export class NetworksReconciler {
     await this.leftovers.removeAllExcept(new Set(this.applier.created().map(({ name }) => name)));
     this.isSuspended = this.thisMember.isEvacuated;
     if (!this.isSuspended) await this.applier.startInParallel();
-    if (this.applier.unavailable.length > 0) this.scheduleRetry();
+    if (this.applier.unavailable.length > 0) this.retries.after(RETRY_MS);
     const concerns = ({ changes }: Commit): boolean =>
       changes.some(({ table }) => TABLES.has(table)) ||
       (changes.some(({ table }) => DEVICE_TABLES.includes(table)) && this.applier.dependsOnNics);
@@ -69,10 +72,8 @@ export class NetworksReconciler {
   }
 
   stop(): void {
-    this.isStopped = true;
     this.unwatch?.();
-    clearTimeout(this.retry);
-    this.retry = undefined;
+    void this.retries.stop();
   }
 
   /** Creates this member's part of a network now, without waiting for other members. Does nothing if it exists. @throws Fault */
@@ -85,7 +86,7 @@ export class NetworksReconciler {
     return this.turns.take(async () => {
       if (this.isHeld) return [];
       const failures = await this.applier.pass(() => this.isSuspended);
-      if (failures.length > 0 || this.applier.unavailable.length > 0) this.scheduleRetry();
+      if (failures.length > 0 || this.applier.unavailable.length > 0) this.retries.after(RETRY_MS);
       return failures;
     });
   }
@@ -129,25 +130,16 @@ export class NetworksReconciler {
   async resume(): Promise<void> {
     this.isSuspended = false;
     await this.turns.take(() => this.applier.startInOrder());
-    if (this.applier.unavailable.length > 0) this.scheduleRetry();
+    if (this.applier.unavailable.length > 0) this.retries.after(RETRY_MS);
   }
 
   private reconcileInBackground(): void {
     this.reconcile().catch((error: unknown) => this.log.error({ err: error }, 'could not reconcile networks'));
   }
 
-  /** A scheduled retry keeps its time, so that frequent changes do not delay it. */
-  private scheduleRetry(): void {
-    if (this.isStopped) return;
-    this.retry ??= setTimeout(() => {
-      this.retry = undefined;
-      this.retryNow().catch((error: unknown) => this.log.error({ err: error }, 'could not apply a network to this member'));
-    }, RETRY_MS).unref();
-  }
-
   private async retryNow(): Promise<void> {
     for (const id of this.applier.unavailable) await this.turns.take(async () => (this.isAtRest ? undefined : this.applier.retry(id)));
     // The pass retries address sets and deleted networks, and schedules the next retry.
-    if (!this.isStopped) await this.reconcile();
+    if (!this.retries.isStopped) await this.reconcile();
   }
 }

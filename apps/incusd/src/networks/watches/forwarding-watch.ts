@@ -4,6 +4,7 @@ import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.j
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { NetworksHere } from '../state/networks-here.js';
 
@@ -13,9 +14,11 @@ const LOOK_MS = 60_000;
 /** Warns when the host's firewall blocks instances: another program's rules drop their traffic, or bridge netfilter is off. */
 @Injectable()
 export class ForwardingWatch {
-  private timer: NodeJS.Timeout | undefined;
-  private looking: Promise<void> | undefined;
-  private isOutdated = false;
+  private readonly checks = new Loop(
+    () => this.compare(),
+    (err) => this.log.warn({ err }, 'could not read the firewall of this host'),
+  );
+  private isStarted = false;
   /** Network id → what was reported. */
   private readonly reported = new Map<number, string>();
 
@@ -28,24 +31,18 @@ export class ForwardingWatch {
 
   start(): void {
     if (this.settings.fake) return;
-    this.timer = setInterval(() => this.look(), LOOK_MS);
-    this.timer.unref();
+    this.isStarted = true;
+    this.checks.every(LOOK_MS);
     this.look();
   }
 
-  async stop(): Promise<void> {
-    clearInterval(this.timer);
-    this.timer = undefined;
-    await this.looking;
+  stop(): Promise<void> {
+    return this.checks.stop();
   }
 
   /** Checks the firewall now. Call it when a network is new or its addresses have changed. */
   look(): void {
-    if (this.timer === undefined) return;
-    this.isOutdated = true;
-    this.looking ??= this.compare()
-      .catch((error: unknown) => this.log.warn({ err: error }, 'could not read the firewall of this host'))
-      .finally(() => (this.looking = undefined));
+    if (this.isStarted) void this.checks.now();
   }
 
   /** Warns if instances cannot reach the forwards of their own bridge: that needs bridged packets to pass the firewall. */
@@ -60,13 +57,6 @@ export class ForwardingWatch {
   }
 
   private async compare(): Promise<void> {
-    while (this.isOutdated) {
-      this.isOutdated = false;
-      await this.compareOnce();
-    }
-  }
-
-  private async compareOnce(): Promise<void> {
     const networks = this.here.routedByHost;
     const blocked = await blockedForwarding(networks);
     for (const { id, name } of networks) {

@@ -2,6 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { getNetworkType } from '@incus/drivers/network/registry.js';
 import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { NetworksHere } from '../state/networks-here.js';
 
@@ -11,7 +13,10 @@ const LOOK_MS = 15_000;
 /** Warns while an interface of the host that a network uses has no carrier. */
 @Injectable()
 export class UplinkWatch {
-  private timer: NodeJS.Timeout | undefined;
+  private readonly checks = new Loop(
+    () => this.look(),
+    (err) => this.log.warn({ err }, 'could not read the state of uplinks'),
+  );
   /** Network id → what was reported. */
   private readonly reported = new Map<number, string>();
 
@@ -19,17 +24,17 @@ export class UplinkWatch {
     @Settings private readonly settings: Settings,
     @Inject(NetworksHere) private readonly here: NetworksHere,
     @Inject(WarningsService) private readonly warnings: WarningsService,
+    @Log private readonly log: Log,
   ) {}
 
   start(): void {
     if (this.settings.fake) return;
-    this.timer = setInterval(() => void this.look(), LOOK_MS);
-    this.timer.unref();
-    void this.look();
+    this.checks.every(LOOK_MS);
+    void this.checks.now();
   }
 
   stop(): void {
-    clearInterval(this.timer);
+    this.checks.cancel();
   }
 
   async look(): Promise<void> {

@@ -1,6 +1,7 @@
 import { appendFileSync, existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 
 export interface FileLimits {
@@ -69,7 +70,7 @@ export class HistoryFiles {
   /** The newest first, beginning with the lines that are not written yet. An unreadable file is logged and counts as empty. */
   async *newestFirst(): AsyncGenerator<HistoryFile> {
     const waiting = Buffer.from(this.unwritten.join('\n'));
-    if (waiting.length > 0) yield { modifiedMs: Date.now(), isOwn: true, read: async () => waiting };
+    if (waiting.length > 0) yield { modifiedMs: clock.nowMs(), isOwn: true, read: async () => waiting };
     for (const { number, modifiedMs } of await this.list()) {
       const read = (): Promise<Buffer> => readFile(this.pathOf(number)).catch((error: unknown) => this.unreadable(error, Buffer.alloc(0)));
       yield { modifiedMs, isOwn: number >= this.firstOwn, read };
@@ -100,12 +101,12 @@ export class HistoryFiles {
 
   private fileWithRoom(): NonNullable<HistoryFiles['current']> {
     const { current, options } = this;
-    if (current !== undefined && current.bytes < this.limits.fileBytes && Date.now() - current.openedMs < FILE_USED_MS) return current;
+    if (current !== undefined && current.bytes < this.limits.fileBytes && clock.nowMs() - current.openedMs < FILE_USED_MS) return current;
     if (!existsSync(options.directory)) mkdirSync(options.directory, { mode: 0o700 });
     const number = (numbersIn(readdirSync(options.directory))[0] ?? 0) + 1;
     this.firstOwn = Math.min(this.firstOwn, number);
     // Set before the first write: on a full disk, each attempt would otherwise leave an empty file.
-    this.current = { number, openedMs: Date.now(), bytes: 0 };
+    this.current = { number, openedMs: clock.nowMs(), bytes: 0 };
     this.pruning = this.pruning
       .then(() => this.prune())
       .catch((error: unknown) => options.log.warn({ err: error }, 'could not delete old files of the operation history'));

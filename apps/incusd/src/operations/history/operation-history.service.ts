@@ -9,6 +9,7 @@ import { serverConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, isTrusted } from '../../access/caller.js';
 import { ownerNameOf } from '../../access/operation-rights.js';
+import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { nodeOfOperation } from '../../member/operation-id.js';
@@ -56,14 +57,14 @@ export class OperationHistory {
       directory: join(settings.paths.databases, 'operations'),
       log,
       carriedOver: () => [...this.running.values()].map(lineOf),
-      expiredBeforeMs: () => Math.min(this.expiredBeforeMs(), Date.now() - RECENT_MS),
+      expiredBeforeMs: () => Math.min(this.expiredBeforeMs(), clock.nowMs() - RECENT_MS),
     });
     operations.onBeginOrEnd = (operation) => this.record(operation);
   }
 
   start(): void {
     this.restartEndsMs = performance.now() + AFTER_RESTART_MS;
-    setTimeout(() => void (this.earlier = Promise.resolve(new Map())), AFTER_RESTART_MS).unref();
+    clock.after(AFTER_RESTART_MS, () => void (this.earlier = Promise.resolve(new Map())));
   }
 
   /** Operations that end later are still recorded. */
@@ -119,7 +120,7 @@ export class OperationHistory {
   private async readEarlier(): Promise<Map<string, HistoryEntry>> {
     const entries = new Map<string, HistoryEntry>();
     const seen = new Set<string>();
-    const fromMs = Date.now() - RECENT_MS;
+    const fromMs = clock.nowMs() - RECENT_MS;
     for await (const file of this.files.newestFirst()) {
       if (file.isOwn) continue;
       // The newest file has all operations that the last daemon left unfinished, however old it is.
@@ -170,7 +171,7 @@ export class OperationHistory {
   }
 
   private expiredBeforeMs(): number {
-    const now = Date.now();
+    const now = clock.nowMs();
     const retention = new ServerConfigValues(serverConfigNow(this.store)).text('operations.retention');
     const keptMs = (expiryAfter(new Date(now), retention)?.getTime() ?? Number.NaN) - now;
     // A retention beyond the range of dates is no number.

@@ -2,6 +2,7 @@ import { Fault, type FaultKind, faultFrom, messageOf } from '@incus/base/fault.j
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { ReplicaOrder } from '@incus/drivers/storage/contract/replicas.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
+import { clock } from '../../clock.js';
 import { refusalAfterFailure } from '../../instances/migration/move/move-protocol.js';
 import { watchPeer } from '../../instances/migration/move/peer-watch.js';
 import type { Peers } from '../../member/peers.js';
@@ -87,7 +88,7 @@ export class ReplicaLink {
 
   /** Runs work that a guest waits for. @param late The error after `limitMs`. */
   async hurried(limitMs: number, late: string, work: () => Promise<void>): Promise<void> {
-    const timer = setTimeout(() => this.abort(new Fault('internal', late)), limitMs);
+    const timer = clock.after(limitMs, () => this.abort(new Fault('internal', late)));
     const silent = new Fault('unavailable', `Cluster member "${this.target.name}" does not respond`);
     const stopWatching = this.peers.waitFor(this.target, HURRIED, () => this.abort(silent));
     try {

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type ReplicaRecord, replicasOn, unsettledReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
@@ -83,7 +84,7 @@ export class ReplicasReconciler {
       retry.timer = undefined;
       this.reconcile();
     };
-    retry.timer = setTimeout(again, Math.min(RETRY_MS.first * 2 ** count, RETRY_MS.max)).unref();
+    retry.timer = clock.after(Math.min(RETRY_MS.first * 2 ** count, RETRY_MS.max), again);
     this.retries.set(row.id, retry);
     this.reconcile();
   }

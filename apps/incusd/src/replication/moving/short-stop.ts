@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { afterRestart } from '../../instances/lifecycle/failed-restart.js';
 import type { Moved } from '../../instances/migration/move/instance-moves.service.js';
@@ -45,7 +46,7 @@ export class ShortStop {
         if (attempt.wasRunning) await this.restarts.stop(instance);
         await this.runtime.recover(id);
         const planned = await this.handover.plan(id, target, options);
-        attempt.openedMs = Date.now();
+        attempt.openedMs = clock.nowMs();
         await this.handover.open(planned);
         attempt.planned = planned;
       });

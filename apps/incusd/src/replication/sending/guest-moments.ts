@@ -3,6 +3,7 @@ import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import { clock } from '../../clock.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../../instances/spec/spec-builder.js';
 import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
@@ -82,9 +83,8 @@ export class GuestMoments {
     const hasFiles = ofDisks.length < updates.length;
     const besideDisks = hasFiles ? () => this.inVolumeTurns(order, () => this.frozen(order, atMoment)) : atMoment;
     const late = new AbortController();
-    const timer = setTimeout(
-      () => late.abort(conflict('The disks of the instance are busy with a backup or another operation')),
-      DISKS_WAIT_MS,
+    const timer = clock.after(DISKS_WAIT_MS, () =>
+      late.abort(conflict('The disks of the instance are busy with a backup or another operation')),
     );
     const opened = (): Promise<void> => {
       clearTimeout(timer);

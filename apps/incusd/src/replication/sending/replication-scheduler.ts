@@ -3,7 +3,9 @@ import { messageOf } from '@incus/base/fault.js';
 import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
@@ -28,7 +30,13 @@ export class ReplicationScheduler {
   private readonly stopped = new AbortController();
   private readonly underway = new Set<Promise<void>>();
   private readonly aligning = new Set<number>();
-  private planTimer: NodeJS.Timeout | undefined;
+  private readonly planning = new Loop(
+    () => this.plan(),
+    (err) => {
+      this.log.error({ err }, 'could not plan the replication of instances; retrying');
+      this.planSoon(RETRY_MS);
+    },
+  );
   private jobTimer: NodeJS.Timeout | undefined;
   private unwatch: (() => void) | undefined;
 
@@ -51,21 +59,13 @@ export class ReplicationScheduler {
   async stop(): Promise<void> {
     this.stopped.abort();
     this.unwatch?.();
-    for (const timer of [this.planTimer, this.jobTimer]) clearTimeout(timer);
+    clearTimeout(this.jobTimer);
+    await this.planning.stop();
     await Promise.all(this.underway);
   }
 
   planSoon(afterMs = COLLECT_MS): void {
-    if (this.stopped.signal.aborted) return;
-    this.planTimer ??= setTimeout(() => {
-      this.planTimer = undefined;
-      try {
-        this.plan();
-      } catch (error) {
-        this.log.error({ err: error }, 'could not plan the replication of instances; retrying');
-        this.planSoon(RETRY_MS);
-      }
-    }, afterMs).unref();
+    this.planning.after(afterMs);
   }
 
   private plan(): void {
@@ -73,7 +73,7 @@ export class ReplicationScheduler {
     const plans = isClustered
       ? this.store.readNow((view) => replicatedInstances(view, id).map((one) => planReplication(view, one, isSharedPool)))
       : [];
-    this.timetable.follow(plans, performance.now(), Date.now());
+    this.timetable.follow(plans, performance.now(), clock.nowMs());
     // An update creates the rows that it needs. Only a copy that is no longer wanted needs more.
     const retiring = plans.filter((plan) => rowChanges(plan, this.rows.moveTargets.get(plan.instance.id)).unwanted.length > 0);
     const ids = retiring.map(({ instance }) => instance.id).filter((one) => !this.aligning.has(one));
@@ -98,7 +98,7 @@ export class ReplicationScheduler {
     if (this.stopped.signal.aborted) return;
     for (const job of this.timetable.begin(performance.now())) this.track(this.run(job));
     const { nextMs } = this.timetable;
-    if (nextMs !== Infinity) this.jobTimer = setTimeout(() => this.beginDue(), Math.max(1, nextMs - performance.now())).unref();
+    if (nextMs !== Infinity) this.jobTimer = clock.after(Math.max(1, nextMs - performance.now()), () => this.beginDue());
   }
 
   private async run(job: Job): Promise<void> {

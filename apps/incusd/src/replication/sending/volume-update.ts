@@ -5,6 +5,7 @@ import type { CopiedVolume } from '@incus/db/repositories/replication/replicas.r
 import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { copyBesideDisk } from '@incus/drivers/storage/layout/volume-content.js';
+import { clock } from '../../clock.js';
 import type { Held } from '../core/protocol.js';
 import type { ReplicaLink } from '../core/replica-link.js';
 import { TreeSender } from '../core/tree-sender.js';
@@ -66,7 +67,7 @@ export class VolumeUpdate {
     // A stopped VM may have a large saved state.
     if (!trees.hasFiles || (trees.hasDisk && context.isRunning())) return;
     for (let pass = 0; pass === 0 || (pass < PASSES_MAX && this.lastPassMs > SHORT_PASS_MS); pass++) {
-      const [settledMs, begunMs] = [Date.now() - TICK_MS, performance.now()];
+      const [settledMs, begunMs] = [clock.nowMs() - TICK_MS, performance.now()];
       // After a flush, the next write through a memory mapping changes the times of its file again.
       if (context.isRunning()) await trees.replicas.flush(trees.pool, trees.live);
       await sender.files(trees.path(trees.live), { isLive: true, settledMs });
@@ -77,7 +78,7 @@ export class VolumeUpdate {
   /** No guest writes to a volume of files during this. */
   async atMoment(): Promise<void> {
     const { trees, context } = this;
-    this.momentMs = Date.now() - TICK_MS;
+    this.momentMs = clock.nowMs() - TICK_MS;
     if (this.isCloned) return trees.replicas.capture(trees.pool, trees.live, trees.tree(context.mark), context.link.signal);
     if (!trees.hasFiles) return;
     if (!trees.hasDisk || !context.isRunning())

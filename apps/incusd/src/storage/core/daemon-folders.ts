@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { Settings } from '../../config/settings.js';
+import { within } from '../../deadline.js';
 
 /** Directories of the daemon that can be moved onto a custom volume. */
 export type DaemonFolder = 'backups' | 'images';
@@ -72,17 +73,9 @@ export class DaemonFolders {
   }
 }
 
-function idle(door: Door, folder: DaemonFolder): Promise<void> {
-  if (door.users === 0) return Promise.resolve();
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
-      door.whenIdle = undefined;
-      reject(new Fault('unavailable', `The ${folder} are in use; try again later`));
-    }, IDLE_WAIT_MS);
-    door.whenIdle = () => {
-      clearTimeout(timer);
-      door.whenIdle = undefined;
-      resolve();
-    };
-  });
+async function idle(door: Door, folder: DaemonFolder): Promise<void> {
+  if (door.users === 0) return;
+  const isIdle = await within(IDLE_WAIT_MS, new Promise((resolve) => (door.whenIdle = () => resolve(true))));
+  door.whenIdle = undefined;
+  if (isIdle === undefined) throw new Fault('unavailable', `The ${folder} are in use; try again later`);
 }

@@ -2,8 +2,9 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
+import { clock } from '../../clock.js';
+import { within } from '../../deadline.js';
 import { hijacked, type Reply } from '../../http/reply.js';
 import type { Operation } from '../../operations/operation.js';
 import type { ExportDestination } from './export-destination.js';
@@ -26,7 +27,7 @@ export class DirectDownload implements ExportDestination {
     const { held } = this;
     this.held = chunk;
     if (held === undefined || this.body.write(held)) return;
-    const stall = setTimeout(() => this.body.destroy(new Fault('unavailable', 'The client has stopped reading the backup')), STALL_MS);
+    const stall = clock.after(STALL_MS, () => this.body.destroy(new Fault('unavailable', 'The client has stopped reading the backup')));
     await once(this.body, 'drain', { signal }).finally(() => clearTimeout(stall));
   }
 
@@ -46,7 +47,7 @@ export class DirectDownload implements ExportDestination {
       gone.removeEventListener('abort', cancel);
       if (!this.body.writableEnded) this.body.destroy();
     });
-    await Promise.race([once(this.body, 'readable'), operation.done, sleep(HEADERS_MS, undefined, { ref: false })]);
+    await within(HEADERS_MS, Promise.race([once(this.body, 'readable'), operation.done]));
     if (operation.isFinal && !this.body.writableEnded) throw operation.failure;
     return hijacked(async (response) => {
       response.writeHead(200, { 'content-type': MEDIA_TYPE, 'x-incus-operation': operation.id }).flushHeaders();

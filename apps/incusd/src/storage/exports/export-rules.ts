@@ -1,11 +1,11 @@
 import { invalid } from '@incus/base/fault.js';
 import { isUnsetTimestamp } from '@incus/api/values/time.js';
-import { formatByteSize } from '@incus/api/values/units.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
+import { byteProgress } from '../../operations/byte-progress.js';
 import type { Operation } from '../../operations/operation.js';
 
 /** Rules for backups of instances and of custom volumes. */
@@ -32,15 +32,7 @@ export const exportExpiry = (text: string): string | undefined => (isUnsetTimest
 
 /** Tells clients how much was written. */
 export function exportProgress(operation: Operation): (writtenBytes: number) => void {
-  const startedAtMs = Date.now();
-  let announcedAtMs = startedAtMs;
-  return (writtenBytes) => {
-    const nowMs = Date.now();
-    if (nowMs - announcedAtMs < PROGRESS_INTERVAL_MS) return;
-    announcedAtMs = nowMs;
-    const speed = Math.round((writtenBytes * 1000) / (nowMs - startedAtMs));
-    operation.updateMetadata({ create_backup_progress: `${formatByteSize(writtenBytes)} (${formatByteSize(speed)}/s)` });
-  };
+  return byteProgress(PROGRESS_INTERVAL_MS, (text) => operation.updateMetadata({ create_backup_progress: text }));
 }
 
 /** @param project Whose own setting comes first, where backups follow projects. */

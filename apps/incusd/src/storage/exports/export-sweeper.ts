@@ -1,6 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { BackupRecord } from '@incus/db/repositories/storage/exports.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
+import { Loop } from '../../loop.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -27,8 +29,10 @@ interface Found {
 @Injectable()
 export class ExportSweeper {
   private kinds: readonly ExportKind[] = [];
-  private timer: NodeJS.Timeout | undefined;
-  private running: Promise<void> = Promise.resolve();
+  private readonly sweeps = new Loop(
+    () => this.expire(clock.nowMs()),
+    (err) => this.log.error({ err }, 'could not delete expired backups'),
+  );
   private readonly stopping = new AbortController();
 
   constructor(
@@ -52,16 +56,13 @@ export class ExportSweeper {
       // The backups may be on a volume whose pool is not mounted yet. Then a missing file proves nothing.
       this.log.error({ err: error }, 'could not run backup maintenance');
     }
-    this.expireInBackground();
-    await this.running;
-    this.timer = setInterval(() => this.expireInBackground(), HOUR_MS);
-    this.timer.unref();
+    await this.sweeps.now();
+    this.sweeps.every(HOUR_MS);
   }
 
   async stop(): Promise<void> {
-    clearInterval(this.timer);
     this.stopping.abort();
-    await this.running;
+    await this.sweeps.stop();
   }
 
   /** Deletes expired backups one by one. A failure does not stop the others. */
@@ -110,15 +111,5 @@ export class ExportSweeper {
           return { kind, backup, mayBeElsewhere, place: kind.place(owner), shown: `${kind.shown(owner)}/${backup.name}` };
         }),
     );
-  }
-
-  private expireInBackground(): void {
-    this.running = this.running.then(async () => {
-      try {
-        await this.expire(Date.now());
-      } catch (error) {
-        this.log.error({ err: error }, 'could not delete expired backups');
-      }
-    });
   }
 }

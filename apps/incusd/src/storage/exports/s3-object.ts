@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { BackupTarget } from '@incus/api/values/backup-target.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { readText, type WebClient } from '@incus/client/web/web-client.js';
 import { signedRequest } from '@incus/drivers/storage/transport/s3-signing.js';
+import { clock } from '../../clock.js';
 
 export interface S3Request {
   readonly method: 'DELETE' | 'POST' | 'PUT';
@@ -70,7 +70,7 @@ export class S3Object {
       const isTransient = typeof reply === 'string' || reply.status === 200 || reply.status === 429 || reply.status >= 500;
       const pauseMs = RETRY_MS[attempt];
       if (pauseMs === undefined || !(isTransient || this.learnRegion(reply))) throw this.failure(reply);
-      await sleep(pauseMs, undefined, { signal: request.signal });
+      await clock.sleep(pauseMs, request.signal);
     }
   }
 

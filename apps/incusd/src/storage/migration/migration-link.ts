@@ -10,6 +10,8 @@ import {
   type MigrationControl,
   type MigrationHeader,
 } from '@incus/drivers/storage/transport/migration-messages.js';
+import { clock } from '../../clock.js';
+import { within } from '../../deadline.js';
 import type { SecretSockets } from '../../operations/secret-sockets.js';
 import { WebSocketChannel } from './websocket-channel.js';
 
@@ -96,8 +98,8 @@ export class MigrationLink {
     // The other side waits for it for a short time only, and creating a volume may take long. `state` reports a failure.
     if (this.dials) this.openOnce().catch(() => undefined);
     const lost = new Fault('unavailable', `The other server has not responded for ${SILENCE_MS / 1000} seconds`);
-    this.heartbeat = setInterval(() => this.control.send(Buffer.alloc(0)), HEARTBEAT_MS).unref();
-    this.silence = setTimeout(() => this.abort(lost), SILENCE_MS).unref();
+    this.heartbeat = clock.every(HEARTBEAT_MS, () => this.control.send(Buffer.alloc(0)));
+    this.silence = clock.after(SILENCE_MS, () => this.abort(lost));
   }
 
   /** @throws Fault when the link has ended */
@@ -158,13 +160,7 @@ export class MigrationLink {
   /** Resolves when the other side has closed the control connection, or after a while. */
   async closed(timeoutMs: number): Promise<void> {
     if (this.control.readyState === this.control.CLOSED) return;
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, timeoutMs);
-      this.control.once('close', () => {
-        clearTimeout(timer);
-        resolve();
-      });
-    });
+    await within(timeoutMs, new Promise((resolve) => this.control.once('close', resolve)));
   }
 
   private next(): Promise<Buffer> {

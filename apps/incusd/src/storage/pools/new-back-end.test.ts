@@ -12,7 +12,7 @@ import { TreeDriver } from '@incus/drivers/storage/tree-driver/tree.driver.js';
 import type { TreeBackEnd } from '@incus/drivers/storage/trees/back-end.js';
 import type { Trees } from '@incus/drivers/storage/trees/trees.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { systemClock } from '../../clock.js';
+import { clock } from '../../clock.js';
 import { configurationMetadata } from '../../metadata/config-metadata.js';
 import { storageProbes } from '../../server/doctor/storage-probes.js';
 import { InstanceVolumesService } from '../instance-volumes/instance-volumes.service.js';
@@ -81,7 +81,7 @@ beforeAll(async () => {
   const onProblem = (what: string, cause: unknown): never => {
     throw new Error(what, { cause });
   };
-  for (const driver of await loadStorageDrivers({ clock: systemClock, copier: undefined, sidecar: '', onProblem }))
+  for (const driver of await loadStorageDrivers({ clock, copier: undefined, sidecar: '', onProblem }))
     slice.get<StorageDrivers>(StorageDriversOf.token as never).add(driver);
   await slice.ok('POST', POOLS, { name: 'shared', driver: 'tiny', config: { 'tiny.everywhere': 'true' } });
 });

@@ -4,6 +4,7 @@ import { repairVolumeSnapshots } from '@incus/db/repositories/instances/instance
 import { keepFirstLayout, listVmsOfFirstLayout } from '@incus/db/repositories/instances/vm-hardware.repository.js';
 import { watchSchema } from '@incus/db/store/schema-watch.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
@@ -47,7 +48,7 @@ export class Patches {
       if (name === 'x_vm_hardware' && !this.peers.gate.has('vmHardware')) continue;
       try {
         await this.repairs[name]?.();
-        this.local.patchApplied(name, Date.now());
+        this.local.patchApplied(name, clock.nowMs());
         this.log.info({ patch: name }, 'patch applied');
       } catch (error) {
         this.log.error({ err: error, patch: name }, 'data patch failed; the next start retries it');

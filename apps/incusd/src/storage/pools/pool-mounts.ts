@@ -8,6 +8,7 @@ import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import { holdsVolumes, needsSurrender, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
 import type { UsablePool } from '../core/usable-pool.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { KnownPools } from './known-pools.js';
@@ -24,7 +25,11 @@ const isRemote = ({ driver }: StoragePoolRecord): boolean => STORAGE_DRIVERS.get
 export class PoolMounts {
   /** Why pools cannot be used here, by name. */
   private readonly unavailable = new Map<string, string>();
-  private retry: NodeJS.Timeout | undefined;
+  private onMounted = (_pool: string): void => undefined;
+  private readonly retries = new Loop(
+    () => this.mountMissing(),
+    (err) => this.log.error({ err }, 'could not mount unavailable storage pools'),
+  );
 
   constructor(
     @Inject(KnownPools) private readonly known: KnownPools,
@@ -50,8 +55,7 @@ export class PoolMounts {
    * released: other members would wait for them to expire, and sanlock would reset the host.
    */
   async stop({ host } = { host: false }): Promise<void> {
-    clearTimeout(this.retry);
-    this.retry = undefined;
+    void this.retries.stop();
     for (const pool of host ? this.namesToSurrender : []) {
       const { driver, spec } = this.usable(pool);
       await driver.pools.unmount(spec).catch((error: unknown) => this.log.error({ err: error, pool }, 'could not release a storage pool'));
@@ -175,19 +179,18 @@ export class PoolMounts {
 
   /** Tries the unavailable pools again until all are mounted. */
   retryUnavailable(onMounted: (pool: string) => void): void {
-    if (this.unavailable.size === 0) return;
-    this.retry = setTimeout(() => void this.mountMissing(onMounted), RETRY_MS);
-    this.retry.unref();
+    this.onMounted = onMounted;
+    if (this.unavailable.size > 0) this.retries.after(RETRY_MS);
   }
 
-  private async mountMissing(onMounted: (pool: string) => void): Promise<void> {
+  private async mountMissing(): Promise<void> {
     const pools = this.known.byName();
     for (const name of [...this.unavailable.keys()]) {
       const pool = pools.get(name);
       if (pool === undefined) this.unavailable.delete(name);
       else await this.mount(pool);
-      if (this.isUsable(name)) onMounted(name);
+      if (this.isUsable(name)) this.onMounted(name);
     }
-    this.retryUnavailable(onMounted);
+    this.retryUnavailable(this.onMounted);
   }
 }

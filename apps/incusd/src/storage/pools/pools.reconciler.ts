@@ -9,6 +9,8 @@ import {
   type StoragePoolRecord,
 } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
+import { Loop } from '../../loop.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
@@ -35,7 +37,10 @@ export class PoolsReconciler {
   /** Set while the database is being replaced: its content must not be applied. */
   private isHeld = false;
   private turn: Promise<unknown> = Promise.resolve();
-  private retry: NodeJS.Timeout | undefined;
+  private readonly passes = new Loop(
+    () => this.reconcile(),
+    (err) => this.log.error({ err }, 'could not reconcile storage pools'),
+  );
   private unwatch: (() => void) | undefined;
   private readonly failures = new ApplyFailures();
   /** Deleted pools that could not be removed here, kept until the member that deleted them has asked. */
@@ -55,15 +60,15 @@ export class PoolsReconciler {
     for (const pool of this.wanted()) if (pool.localStatus === 'Created') this.here.set(pool.name, pool);
     const concerns = (commit: Commit): boolean =>
       commit.changes.some(({ table }) => table.startsWith('storage_pools') || table === 'nodes_identities');
-    this.unwatch = this.store.watch((commit) => void (concerns(commit) && this.reconcileInBackground()), {
-      onGap: () => this.reconcileInBackground(),
+    this.unwatch = this.store.watch((commit) => void (concerns(commit) && this.passes.now()), {
+      onGap: () => void this.passes.now(),
     });
-    this.reconcileInBackground();
+    void this.passes.now();
   }
 
   async stop(): Promise<void> {
     this.unwatch?.();
-    clearTimeout(this.retry);
+    await this.passes.stop();
     await this.turn.catch(() => undefined);
   }
 
@@ -99,10 +104,6 @@ export class PoolsReconciler {
   /** Waits until all changes committed before the call have been tried. @returns the pools that failed */
   reconcile(): Promise<ApplyFailure[]> {
     return this.next(() => this.pass());
-  }
-
-  private reconcileInBackground(): void {
-    this.reconcile().catch((error: unknown) => this.log.error({ err: error }, 'could not reconcile storage pools'));
   }
 
   private next<T>(work: () => Promise<T>): Promise<T> {
@@ -151,10 +152,7 @@ export class PoolsReconciler {
       this.log.error({ err: error, pool: pool.name }, 'could not configure a storage pool on this member');
       if (pool.localStatus !== 'Created') this.mounts.setUnavailable(pool.name, messageOf(error));
       else this.warnings.report({ kind: 'changeNotApplied', entity, message: messageOf(error) });
-      this.retry ??= setTimeout(() => {
-        this.retry = undefined;
-        this.reconcileInBackground();
-      }, RETRY_MS).unref();
+      this.passes.after(RETRY_MS);
     }
   }
 
@@ -190,7 +188,7 @@ export class PoolsReconciler {
       this.log.info({ pool: pool.name }, 'removed a storage pool from this member');
     } catch (error) {
       this.leftovers.note(objectOf(pool), error, { wanted: String(pool.id), revision: this.store.revision });
-      setTimeout(() => this.leftovers.clear(objectOf(pool)), RETRY_MS).unref();
+      clock.after(RETRY_MS, () => this.leftovers.clear(objectOf(pool)));
       this.log.error({ err: error, pool: pool.name }, 'a deleted storage pool stays on this member; remove it by hand');
     }
   }

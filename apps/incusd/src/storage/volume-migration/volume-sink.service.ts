@@ -26,6 +26,7 @@ import { suitableTypes, type TransferScope } from '@incus/drivers/storage/contra
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { demandVolumeRefresh } from '../../access/referenced-objects.js';
+import { clock } from '../../clock.js';
 import type { MigrationIndex } from '../migration/migration-index.js';
 import { dialledOperation, type MigrationLink } from '../migration/migration-link.js';
 import { Migrations } from '../migration/migrations.js';
@@ -246,7 +247,7 @@ const arriving = (offer: MigrationHeader): Arriving[] =>
     // A double cannot hold these nanoseconds exactly: the error is a few hundred in either direction.
     const ms = Math.round(createdAtS / NANOSECONDS);
     const isTime = ms > 0 && ms < 8.64e15;
-    return { name, createdAt: new Date(isTime ? ms : Date.now()).toISOString(), expiresAt: undefined };
+    return { name, createdAt: new Date(isTime ? ms : clock.nowMs()).toISOString(), expiresAt: undefined };
   });
 
 /** A snapshot may be larger than the disk is now. Nobody says how large an ISO image is. */

@@ -11,7 +11,7 @@ export type Guard = (argv: Argv) => Argv;
 
 /**
  * Makes programs run one at a time, and only while a symbolic link has this text. In CephFS the lock holds for all members. It ends with
- * the program and its children, which outlive a killed daemon.
+ * the program and its children, which end shortly after a killed daemon.
  */
 export const guardBy =
   (lock: string, link: string, text: string): Guard =>

@@ -6,6 +6,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Caller } from '../../../access/caller.js';
+import { clock } from '../../../clock.js';
 import { type Peers, PeersOf } from '../../../member/peers.js';
 import { LocalStoreOf } from '../../../store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
@@ -56,7 +57,7 @@ export class GuestBoot {
       const message = messageOf(error);
       throw new Fault('internal', message.includes(reason) ? message : `${message}: ${reason}`, {}, { cause: error });
     });
-    this.runtime.started(instance.id, handle, Date.now(), spec);
+    this.runtime.started(instance.id, handle, clock.nowMs(), spec);
     return handle;
   }
 

@@ -4,6 +4,7 @@ import { findInstance } from '@incus/db/repositories/instances/instances.reposit
 import { isLeftToReplication } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { canMoveLive } from '@incus/drivers/instance/capabilities/live-migration.js';
+import { clock } from '../../../clock.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import { instancePlace } from '../../../storage/core/export-place.js';
 import { ExportFiles } from '../../../storage/exports/export-files.js';
@@ -123,7 +124,7 @@ export class MoveEnds {
     const wasBorrowed = end === 'arrival' && this.volumes.isExclusive(this.specs.volumeOf(instance));
     const handle = await driver.resumeLocally(this.specs.known(instance), { wasBorrowed });
     if (handle === undefined) return;
-    if (!this.runtime.isRunning(id)) this.runtime.started(id, handle, Date.now(), undefined);
+    if (!this.runtime.isRunning(id)) this.runtime.started(id, handle, clock.nowMs(), undefined);
     this.runtime.setFrozen(id, await driver.isFrozen({ id, key: volume.key }));
   }
 }

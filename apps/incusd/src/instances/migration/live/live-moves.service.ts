@@ -17,6 +17,7 @@ import {
   type LocalCopyOrder,
   type ResumeOrder,
 } from '@incus/drivers/instance/capabilities/live-migration.js';
+import { clock } from '../../../clock.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { devicesOfType, rootDisk } from '../../core/device-selectors.js';
 import { driverRef } from '../../core/driver-ref.js';
@@ -145,7 +146,7 @@ export class LiveMoves {
         await this.volumes.settleLoan(volume, attachedVolumes(instance), true);
         const handle = await resume({ wasBorrowed: this.volumes.isExclusive(volume) });
         this.runtime.arrive(instance.id);
-        this.runtime.started(instance.id, handle, Date.now(), spec);
+        this.runtime.started(instance.id, handle, clock.nowMs(), spec);
       },
     };
   }

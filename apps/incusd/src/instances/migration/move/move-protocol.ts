@@ -3,6 +3,7 @@ import { Fault, type FaultKind, publicMessageOf } from '@incus/base/fault.js';
 import { receiveDocument } from '@incus/drivers/storage/transport/channel.js';
 import type { Channel } from '@incus/drivers/storage/transport/channel.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { within } from '../../../deadline.js';
 
 /**
  * The messages of a move between two members, on one websocket: the offer, its answer, the volume, the report of its arrival, and the
@@ -62,15 +63,7 @@ const REASON_MS = 2_000;
 export async function refusalAfterFailure(channel: Channel & { readonly lastWords: string }): Promise<Fault | undefined> {
   // A refusal before the first data arrives where the sending program expects its answer.
   const said = refusalIn(channel.lastWords);
-  if (said !== undefined) return said;
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), REASON_MS)));
-  const told = lastRefusal(channel);
-  try {
-    return await Promise.race([told, late]);
-  } finally {
-    clearTimeout(timer);
-  }
+  return said ?? within(REASON_MS, lastRefusal(channel));
 }
 
 function refusalIn(text: string): Fault | undefined {

@@ -5,6 +5,7 @@ import { CRIU_NONE } from '@incus/drivers/storage/transport/migration-messages.j
 import { isStream } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { type Caller, link } from '../../../access/caller.js';
 import { demandInstanceFiles } from '../../../access/referenced-objects.js';
+import { within } from '../../../deadline.js';
 import type { Operation } from '../../../operations/operation.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
 import { dialledOperation, type MigrationLink } from '../../../storage/migration/migration-link.js';
@@ -147,16 +148,10 @@ const REASON_MS = 2_000;
 const LIVE_REASON_MS = 10_000;
 
 /** The Fault that a promise rejects with, if it does so in time. */
-async function failureWithin(promise: Promise<unknown>, timeoutMs: number): Promise<Fault | undefined> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), timeoutMs);
-  });
+function failureWithin(promise: Promise<unknown>, timeoutMs: number): Promise<Fault | undefined> {
   const failure = promise.then(
     () => undefined,
     (error: unknown) => (error instanceof Fault ? error : undefined),
   );
-  const first = await Promise.race([failure, late]);
-  clearTimeout(timer);
-  return first;
+  return within(timeoutMs, failure);
 }
