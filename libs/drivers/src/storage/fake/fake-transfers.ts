@@ -1,5 +1,4 @@
-import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { rename } from 'node:fs/promises';
 import { conflict } from '@incus/base/fault.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { Transfers } from '../contract/transfers.js';
@@ -7,7 +6,7 @@ import { snapshotPath, sourcePath, volumePath } from '../layout/volume-layout.js
 import { receiveDocument, sendDocument } from '../transport/channel.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
 import type { FakeSteps } from './fake-steps.js';
-import { exists, formerOf } from './fake-trees.js';
+import { exists, formerOf, readFiles, writeFiles } from './fake-trees.js';
 
 /** Works only between fakes: a tree is sent as a list of its plain files. */
 export class FakeTransfers implements Transfers {
@@ -36,23 +35,5 @@ export class FakeTransfers implements Transfers {
     for (let pass = 0; pass < (order.twice ? 2 : 1); pass++) trees.push([path, await receiveDocument(order.channel)]);
     if (order.refresh) await rename(path, formerOf(path));
     for (const [target, files] of trees) await writeFiles(target, files as Record<string, string | null>);
-  }
-}
-
-/** Content in base64 by relative path; null: a directory. */
-async function readFiles(root: string): Promise<Record<string, string | null>> {
-  const files: Record<string, string | null> = {};
-  for (const entry of await readdir(root, { recursive: true, withFileTypes: true })) {
-    const path = join(entry.parentPath, entry.name);
-    files[relative(root, path)] = entry.isFile() ? (await readFile(path)).toString('base64') : null;
-  }
-  return files;
-}
-
-async function writeFiles(root: string, files: Readonly<Record<string, string | null>>): Promise<void> {
-  await mkdir(root, { recursive: true });
-  for (const [path, content] of Object.entries(files).sort(([a], [b]) => (a < b ? -1 : 1))) {
-    if (content === null) await mkdir(join(root, path), { recursive: true });
-    else await writeFile(join(root, path), Buffer.from(content, 'base64'));
   }
 }

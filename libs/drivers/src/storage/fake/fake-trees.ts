@@ -1,4 +1,5 @@
-import { mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { join, relative } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
 import { fileDisk } from '../../disk/disk-file.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -32,4 +33,23 @@ export async function makeVolume(pool: PoolSpec, volume: VolumeSpec): Promise<vo
   if (await exists(path)) throw conflict(`Volume path "${path}" already exists`);
   await mkdir(path, { recursive: true });
   await makeEmptyContent(volume)(path, fileDisk(path));
+}
+
+/** Content in base64 by relative path; null: a directory. @param without A file that is left out. */
+export async function readFiles(root: string, without?: string): Promise<Record<string, string | null>> {
+  const files: Record<string, string | null> = {};
+  for (const entry of await readdir(root, { recursive: true, withFileTypes: true })) {
+    const path = join(entry.parentPath, entry.name);
+    if (relative(root, path) === without) continue;
+    files[relative(root, path)] = entry.isFile() ? (await readFile(path)).toString('base64') : null;
+  }
+  return files;
+}
+
+export async function writeFiles(root: string, files: Readonly<Record<string, string | null>>): Promise<void> {
+  await mkdir(root, { recursive: true });
+  for (const [path, content] of Object.entries(files).sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (content === null) await mkdir(join(root, path), { recursive: true });
+    else await writeFile(join(root, path), Buffer.from(content, 'base64'));
+  }
 }

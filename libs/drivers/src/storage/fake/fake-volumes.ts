@@ -18,6 +18,7 @@ import type {
   VolumeType,
 } from '../contract/specs.js';
 import type { Volumes } from '../contract/volumes.js';
+import { isReplicaName } from '../layout/replica-names.js';
 import { fitContent } from '../layout/volume-content.js';
 import { FOLDERS, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import type { FakeSteps } from './fake-steps.js';
@@ -44,7 +45,7 @@ export class FakeVolumes implements Volumes {
     const found: VolumeRef[] = [];
     for (const type of ['container', 'virtual-machine', 'custom', 'bucket'] as const)
       for (const diskName of await readdir(join(pool.path, FOLDERS[type]))) found.push({ type, diskName });
-    return found;
+    return found.filter(({ diskName }) => !isReplicaName(diskName));
   }
 
   activate(): Promise<void> {

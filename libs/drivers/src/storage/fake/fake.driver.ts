@@ -3,6 +3,7 @@ import { DIR } from '../dir/dir.driver.js';
 import type { StorageDriver, StorageDriverDefinition } from '../driver.js';
 import { FakeImages } from './fake-images.js';
 import { FakePools } from './fake-pools.js';
+import { FakeReplicas } from './fake-replicas.js';
 import { FakeSnapshots } from './fake-snapshots.js';
 import { type FakeStep, FakeSteps } from './fake-steps.js';
 import { FakeTransfers } from './fake-transfers.js';
@@ -17,6 +18,7 @@ export class FakeStorageDriver implements StorageDriver {
   readonly snapshots = new FakeSnapshots(this.steps);
   readonly images = new FakeImages(this.steps);
   readonly transfers = new FakeTransfers(this.steps);
+  readonly replicas = new FakeReplicas();
 
   /** @param definition A different driver to stand in for. */
   constructor(readonly definition: StorageDriverDefinition = DIR) {
