@@ -2,7 +2,7 @@
 
 /** @type {Record<string, string[]>} */
 export const DIRECTORIES = {
-  unit: ['libs', 'apps', 'tools', 'test/engines'],
+  unit: ['libs', 'apps', 'tools', 'test/engines', 'test/operator'],
   simulation: ['test/simulation'],
   conformance: ['test/conformance'],
   system: ['test/system'],

@@ -1,28 +1,34 @@
 /** The three members that the operator works on. */
-import { execFile, execFileSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { programOf, type TestDaemon } from '../fixtures/daemon.js';
+import type { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { quickRepository } from '../fixtures/restic-repository.js';
 import { Api } from '../harness/daemons/api-call.js';
 import { ROOT } from '../harness/root.js';
+import { Clients, type Reply } from './clients.js';
+import { Lists } from './lists.js';
 import { Markers } from './markers.js';
 import { observe } from './observe.js';
-import { MEMBERS, SHARED_POOL, type World } from './world.js';
-
-/** A command that takes longer hangs. */
-const COMMAND_MS = 120_000;
-export const HANG = 'no answer in time';
+import { MEMBERS, REPOSITORY, SHARED_POOL, type World } from './world.js';
 
 export class OperatedCluster {
-  readonly markers = new Markers((member, pool) => join(this.daemon(member).dir, 'storage-pools', pool));
-  /** The client's working directory, which gets the exports. */
+  /** The client's working directory, `$PWD` in commands. */
   private readonly work = mkdtempSync(join(tmpdir(), 'incus-ts-operator-'));
+  private readonly clients = new Clients(this.work);
+  private readonly lists = new Lists();
+  private readonly reported = new Set<string>();
+  private readonly apis = new Map<string, Api>();
+  private readonly addresses = new Map<string, string>();
+  readonly markers = new Markers((member, pool) =>
+    pool === SHARED_POOL ? join(this.work, SHARED_POOL) : join(this.daemon(member).dir, 'storage-pools', pool),
+  );
 
   private constructor(
     private readonly members: FakeCluster,
-    private readonly isReal: boolean,
+    readonly isReal: boolean,
   ) {}
 
   static async start(isReal: boolean): Promise<OperatedCluster> {
@@ -36,47 +42,88 @@ export class OperatedCluster {
   }
 
   private async fill(): Promise<void> {
-    const shared = join(this.work, SHARED_POOL);
     chmodSync(this.work, 0o711);
-    mkdirSync(shared, { mode: 0o711 });
+    mkdirSync(join(this.work, SHARED_POOL), { mode: 0o711 });
     execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), this.work, ...(this.isReal ? [] : ['--fake'])]);
+    const sources = MEMBERS.map((member) => `--member-config ${member}:source=$PWD/${SHARED_POOL}`);
     for (const command of [
+      // Whichever member is removed, another one has the image.
+      'config set cluster.images_minimal_replica=-1',
       'storage create default dir',
       'storage create other dir',
-      `storage create ${SHARED_POOL} dir dir.shared=true ${MEMBERS.map((member) => `--member-config ${member}:source=${shared}`).join(' ')}`,
+      `storage create ${SHARED_POOL} dir dir.shared=true ${sources.join(' ')}`,
       'profile device add default root disk path=/ pool=default',
       'project create team -c features.images=false -c features.profiles=false',
       'image import image.tar.xz --alias tiny',
-    ]) {
-      const error = await this.run(MEMBERS[0], command);
-      if (error !== undefined) throw new Error(`incus ${command}: ${error}`);
-    }
+    ])
+      await this.output(MEMBERS[0], command);
+    const listed = await this.api(MEMBERS[0]).get<{ server_name: string; url: string }[]>('/1.0/cluster/members?recursion=1');
+    for (const { server_name, url } of listed) this.addresses.set(server_name, new URL(url).host);
+  }
+
+  /** Removes the exports and backups of the last round. */
+  async clearArchive(): Promise<void> {
+    for (const name of ['exports', REPOSITORY]) rmSync(join(this.work, name), { recursive: true, force: true });
+    mkdirSync(join(this.work, 'exports'));
+    await quickRepository(join(this.work, REPOSITORY), REPOSITORY);
   }
 
   daemon(member: string): TestDaemon {
     return this.members.member(Number(member.slice(1)));
   }
 
-  /** @returns The error message, if the command fails. */
-  run(member: string, command: string): Promise<string | undefined> {
-    const env = { ...process.env, INCUS_DIR: this.daemon(member).dir, INCUS_CONF: join(this.work, 'client') };
-    const options = { env, cwd: this.work, timeout: COMMAND_MS, killSignal: 'SIGKILL' } as const;
-    return new Promise((resolve) => {
-      execFile(programOf('ours'), command.trim().split(/ +/), options, (error, _stdout, stderr) =>
-        resolve(error === null ? undefined : error.killed === true ? HANG : stderr.trim() || error.message),
-      ).stdin?.end();
+  api(member: string): Api {
+    const api = this.apis.get(member) ?? new Api(join(this.daemon(member).dir, 'unix.socket'));
+    this.apis.set(member, api);
+    return api;
+  }
+
+  run(member: string, command: string, input = ''): Promise<Reply> {
+    const environment = { INCUS_DIR: this.daemon(member).dir, INCUS_CONF: join(this.work, 'client') };
+    const args = command.replaceAll('$PWD', this.work).trim().split(/ +/);
+    return this.clients.run({ args, environment, input });
+  }
+
+  /** The preseed with which a removed member joins again. */
+  async preseed(member: string, introducer: string): Promise<string> {
+    const token = (await this.output(introducer, `cluster add ${member} --quiet`)).trim().split('\n').at(-1);
+    const source = { entity: 'storage-pool', name: SHARED_POOL, key: 'source', value: join(this.work, SHARED_POOL) };
+    return JSON.stringify({
+      cluster: { enabled: true, server_address: this.addresses.get(member), cluster_token: token, member_config: [source] },
     });
   }
 
-  async observe(member: string): Promise<World> {
-    const api = new Api(join(this.daemon(member).dir, 'unix.socket'));
-    return observe(api, this.markers).finally(() => api.close());
+  /** @param isAfresh Also reads the lists whose rows have not changed. */
+  observe(member: string, isAfresh: boolean): Promise<World> {
+    if (isAfresh) this.lists.forget();
+    return observe(this.api(member), this.lists, this.markers);
+  }
+
+  /** What the members have logged as errors or written to standard error since the last call. */
+  newErrors(): string[] {
+    return MEMBERS.flatMap((member) => {
+      const { log, output } = this.daemon(member);
+      const lines = [...log.split('\n').filter((line) => /"level":[56]0/.test(line)), ...output.split('\n')];
+      const unseen = lines.filter((line) => line !== '' && !this.reported.has(line));
+      for (const line of unseen) this.reported.add(line);
+      return unseen.slice(-5).map((line) => `${member} logged: ${line}`);
+    });
   }
 
   async dispose(): Promise<void> {
-    if (this.isReal) for (const project of ['default', 'team']) await this.run(MEMBERS[0], `stop --all --force --project ${project}`);
+    if (this.isReal)
+      for (const member of MEMBERS)
+        for (const project of ['default', 'team']) await this.run(member, `stop --all --force --project ${project}`);
+    this.clients.close();
+    for (const api of this.apis.values()) api.close();
     for (const member of MEMBERS) await this.daemon(member).discard();
     await this.members.dispose();
     rmSync(this.work, { recursive: true });
+  }
+
+  private async output(member: string, command: string): Promise<string> {
+    const { status, stdout, stderr } = await this.run(member, command);
+    if (status !== 0) throw new Error(`incus ${command}: ${stderr}`);
+    return stdout;
   }
 }

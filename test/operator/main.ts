@@ -1,29 +1,47 @@
 import { parseArgs } from 'node:util';
 import { parseSeed, runSeed } from '../../tools/test/seed.mjs';
 import { Operator } from './operator.js';
+import { linesOf } from './script.js';
+import { STEP_KINDS } from './steps/all.js';
 
 const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
     steps: { type: 'string', default: '1000' },
-    kills: { type: 'string', default: '0' },
+    pairs: { type: 'string', default: '0.1' },
+    kills: { type: 'string', default: '0.01' },
+    silences: { type: 'string', default: '0.01' },
+    shrink: { type: 'string', default: '300' },
+    without: { type: 'string', multiple: true, default: [] },
     real: { type: 'boolean', default: false },
-    'no-shrink': { type: 'boolean', default: false },
+    verbose: { type: 'boolean', default: false },
   },
 });
-const [steps, kills] = [Number(values.steps), Number(values.kills)];
-if (!Number.isInteger(steps) || steps < 1) throw new Error(`Invalid --steps "${values.steps}": use a positive number`);
-if (!(kills >= 0 && kills <= 1)) throw new Error(`Invalid --kills "${values.kills}": use a share from 0 to 1`);
-if (kills > 0 && !values.real) throw new Error('--kills needs --real, because fake instances end with their daemon');
+
+function numberOf(name: 'steps' | 'pairs' | 'kills' | 'silences' | 'shrink', max: number): number {
+  const value = Number(values[name]);
+  if (!(value >= 0 && value <= max)) throw new Error(`Invalid --${name} "${values[name]}": use a number from 0 to ${max}`);
+  return value;
+}
+
+const unknown = values.without.find((kind) => !(kind in STEP_KINDS));
+if (unknown !== undefined) throw new Error(`Invalid --without "${unknown}": use one of ${Object.keys(STEP_KINDS).join(', ')}`);
 
 const interrupt = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt.abort());
 const seed = values.seed === undefined ? runSeed() : parseSeed(values.seed);
-const options = { seed, steps, kills, isReal: values.real, shrinks: !values['no-shrink'] };
-const { succeeded, findings } = await new Operator({
-  ...options,
+const { steps, succeeded, findings } = await new Operator({
+  ...{ seed, steps: numberOf('steps', 1e9), pairs: numberOf('pairs', 1), kills: numberOf('kills', 1), silences: numberOf('silences', 1) },
+  without: values.without,
+  isReal: values.real,
+  shrinkMs: 1000 * numberOf('shrink', 1e6),
   signal: interrupt.signal,
   onFinding: (report) => console.log(`${report}\n`),
+  ...(values.verbose ? { onAction: (action) => console.log(linesOf(action).join('\n')) } : {}),
 }).run();
-console.log(`Seed ${seed}: ${steps} steps, ${succeeded} of them succeeded; ${findings.length} findings`);
+const untried = Object.keys(STEP_KINDS).filter((kind) => !succeeded.includes(kind));
+if (untried.length > 0) console.log(`Never succeeded: ${untried.join(', ')}`);
+console.log(
+  `Seed ${seed}: ${steps} steps in ${Math.round(process.uptime())} s; ${succeeded.length} commands succeeded; ${findings.length} findings`,
+);
 process.exitCode = findings.length === 0 ? 0 : 1;

@@ -1,20 +1,26 @@
 /** Markers are written and read in the directories of the pools, so that the daemon cannot vouch for itself. */
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { BLANK, MEMBERS, POOLS, SHARED_POOL, type VolumePlace, type World } from './world.js';
+import { basename, dirname, join } from 'node:path';
+import { isReplicaName } from '@incus/drivers/storage/layout/replica-names.js';
+import { BLANK, MEMBERS, type Place, POOLS, type World } from './world.js';
 
 const MARKER_BYTES = 32;
 const LAYOUTS = {
   container: { directory: 'containers', file: 'rootfs/marker' },
   'virtual-machine': { directory: 'virtual-machines', file: 'root.img' },
-  custom: { directory: 'custom', file: 'marker' },
+  filesystem: { directory: 'custom', file: 'marker' },
+  block: { directory: 'custom', file: 'root.img' },
+  bucket: { directory: 'buckets', file: 'data/marker' },
 };
 
-/** A volume, or with its type an instance. */
-type Holder = VolumePlace & { readonly type?: string };
+type Holder = Place & { readonly type: keyof typeof LAYOUTS; readonly snapshots?: object };
 
-const layoutOf = ({ type = 'custom' }: Holder) => LAYOUTS[type as keyof typeof LAYOUTS];
-const holdersOf = (world: World) => [...Object.values(world.instances), ...Object.values(world.volumes)];
+const layoutOf = ({ type }: Holder) => LAYOUTS[type];
+const holdersOf = ({ instances, volumes, buckets }: World): (Holder & { marker: string })[] => [
+  ...Object.values(instances),
+  ...Object.values(volumes),
+  ...Object.values(buckets),
+];
 const entriesOf = (path: string): string[] => (existsSync(path) ? readdirSync(path).map((name) => join(path, name)) : []);
 
 export class Markers {
@@ -33,7 +39,7 @@ export class Markers {
     return bytes.toString().replaceAll('\0', '') || BLANK;
   }
 
-  /** Gives every instance and volume a marker that nothing has had before, so that a rollback or a mix-up shows. */
+  /** Gives every instance, volume and bucket a marker that nothing has had before, so that a rollback or a mix-up shows. */
   renew(world: World): void {
     for (const holder of holdersOf(world)) {
       holder.marker = `${holder.name}#${++this.written}`;
@@ -47,22 +53,19 @@ export class Markers {
 
   strays(world: World): string[] {
     const known = holdersOf(world).flatMap((holder) =>
-      [undefined, ...Object.keys(holder.snapshots)].map((one) => this.directoryOf(holder, one)),
+      [undefined, ...Object.keys(holder.snapshots ?? {})].map((one) => this.directoryOf(holder, one)),
     );
-    const pools = new Set(MEMBERS.flatMap((member) => POOLS.map((pool) => this.pathOf(member, pool))));
-    const parents = [...pools].flatMap((pool) => Object.values(LAYOUTS).map(({ directory }) => join(pool, directory)));
-    const found = parents.flatMap((parent) => [...entriesOf(parent), ...entriesOf(`${parent}-snapshots`).flatMap(entriesOf)]);
-    return found.filter((path) => !known.includes(path));
-  }
-
-  private pathOf(member: string, pool: string): string {
-    return this.poolPath(pool === SHARED_POOL ? MEMBERS[0] : member, pool);
+    const pools = new Set(MEMBERS.flatMap((member) => POOLS.map((pool) => this.poolPath(member, pool))));
+    const parents = new Set([...pools].flatMap((pool) => Object.values(LAYOUTS).map(({ directory }) => join(pool, directory))));
+    const found = [...parents].flatMap((parent) => [...entriesOf(parent), ...entriesOf(`${parent}-snapshots`).flatMap(entriesOf)]);
+    const hasReplicas = Object.values(world.instances).some(({ hints }) => hints.replicas !== undefined);
+    return found.filter((path) => !known.includes(path) && !(hasReplicas && isReplicaName(basename(path))));
   }
 
   private directoryOf(holder: Holder, snapshot?: string): string {
     const { project, name, type, member, pool } = holder;
-    const onDisk = type !== undefined && project === 'default' ? name : `${project}_${name}`;
-    const parent = join(this.pathOf(member, pool), layoutOf(holder).directory);
+    const onDisk = (type === 'container' || type === 'virtual-machine') && project === 'default' ? name : `${project}_${name}`;
+    const parent = join(this.poolPath(member, pool), layoutOf(holder).directory);
     return snapshot === undefined ? join(parent, onDisk) : join(`${parent}-snapshots`, onDisk, snapshot);
   }
 }

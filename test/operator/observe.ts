@@ -1,61 +1,102 @@
 /** Reads the world from the API and the pools. */
+import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import type { Api } from '../harness/daemons/api-call.js';
+import type { ListPath, Lists } from './lists.js';
 import type { Markers } from './markers.js';
-import { type Devices, emptyWorld, type Instance, instanceKey, NOTHING, POOLS, volumeKey, type World } from './world.js';
+import {
+  emptyWorld,
+  type Hints,
+  type Instance,
+  instanceKey,
+  LOCAL_POOLS,
+  NOTHING,
+  POOLS,
+  type Snapshot,
+  volumeKey,
+  type World,
+} from './world.js';
 
-type DevicesMap = Record<string, Record<string, string>>;
+type Config = Record<string, string>;
 
 interface Listed {
   readonly project: string;
   readonly name: string;
-  readonly type: string;
   readonly location: string;
+  readonly config: Config;
 }
 
-interface ListedInstance extends Listed {
-  readonly status: string;
+interface ListedVolume extends Listed {
+  readonly content_type: 'filesystem' | 'block';
+}
+
+interface Configured extends Listed {
   readonly profiles: string[];
-  readonly devices: DevicesMap;
-  readonly expanded_devices: DevicesMap;
-  readonly snapshots: readonly { readonly name: string; readonly devices: DevicesMap }[] | null;
+  readonly devices: Record<string, Config>;
 }
 
-export async function observe(api: Api, markers: Markers): Promise<World> {
-  const world = emptyWorld();
-  for (const { name } of await api.get<Listed[]>('/1.0/profiles?recursion=1')) if (name !== 'default') world.profiles[name] = true;
-  for (const { name, managed } of await api.get<{ name: string; managed: boolean }[]>('/1.0/networks?recursion=1'))
-    if (managed) world.networks[name] = true;
-  for (const pool of POOLS) {
-    const listed = await api.get<Listed[]>(`/1.0/storage-pools/${pool}/volumes/custom?recursion=1&all-projects=true`);
-    for (const { project, name: fullName, location: member } of listed) {
-      const [name = '', snapshot] = fullName.split('/');
-      const place = { project, pool, name, member };
-      const volume = (world.volumes[volumeKey(place)] ??= { ...place, marker: markers.read(place), snapshots: {} });
-      if (snapshot !== undefined) volume.snapshots[snapshot] = markers.read(place, snapshot);
-      if (volume.member !== member) world.strays[`a second row of ${volumeKey(place)}`] = true;
-    }
+interface ListedInstance extends Configured {
+  readonly type: Instance['type'];
+  readonly status: string;
+  readonly expanded_devices: Record<string, Config>;
+  readonly snapshots: readonly Configured[] | null;
+}
+
+export async function observe(api: Api, lists: Lists, markers: Markers): Promise<World> {
+  const list = await lists.reader(api);
+  const inPool = async <T>(pool: string, path: ListPath) => (await list<T>(path)).map((one) => ({ ...one, pool }));
+  const [members, profiles, networks, repositories, volumes, buckets, instances] = await Promise.all([
+    list<{ server_name: string; status: string }>('cluster/members'),
+    list<Configured>('profiles'),
+    list<{ name: string; managed: boolean }>('networks'),
+    list<Listed>('x-backup-repositories'),
+    Promise.all(POOLS.map((pool) => inPool<ListedVolume>(pool, `storage-pools/${pool}/volumes/custom`))),
+    Promise.all(LOCAL_POOLS.map((pool) => inPool<Listed>(pool, `storage-pools/${pool}/buckets`))),
+    api.get<ListedInstance[]>('/1.0/instances?recursion=2&all-projects=true'),
+  ]);
+
+  const world = { ...emptyWorld(), members: Object.fromEntries(members.map(({ server_name, status }) => [server_name, status])) };
+  for (const { name, devices } of profiles) if (name !== 'default') world.profiles[name] = Object.values(devices)[0]?.['network'] ?? '';
+  for (const { name, managed } of networks) if (managed) world.networks[name] = true;
+  for (const { name } of repositories) world.repositories[name] = true;
+  for (const listed of volumes.flat()) {
+    const [name = '', snapshot] = listed.name.split('/');
+    const place = { project: listed.project, pool: listed.pool, name, member: listed.location, type: listed.content_type };
+    const volume = (world.volumes[volumeKey(place)] ??= { ...place, marker: markers.read(place), snapshots: {}, hints: {} });
+    if (snapshot === undefined) volume.hints = hintsOf(listed, `/${place.pool}/volumes/custom/${name}`);
+    else volume.snapshots[snapshot] = markers.read(place, snapshot);
+    if (volume.member !== place.member) world.strays[`a second row of ${volumeKey(place)}`] = true;
   }
-  for (const listed of await api.get<ListedInstance[]>('/1.0/instances?recursion=2&all-projects=true'))
-    world.instances[instanceKey(listed)] = instanceOf(listed, world, markers);
+  for (const { project, pool, name, location: member } of buckets.flat()) {
+    const place = { project, pool, name, member, type: 'bucket' } as const;
+    world.buckets[volumeKey(place)] = { ...place, marker: markers.read(place) };
+  }
+  for (const listed of instances) world.instances[instanceKey(listed)] = instanceOf(listed, world, markers);
   for (const path of markers.strays(world)) world.strays[path] = true;
   return world;
 }
 
+const hintsOf = ({ project, config }: Listed, url: string): Hints => ({
+  origin: config['volatile.evacuate.origin'],
+  wasRunning: config['volatile.last_state.power'] === 'RUNNING',
+  replicas: config['replication.members'],
+  // The mark is the set and the URL of the object that it created. A copy has the mark of its source.
+  isApplied: config[APPLY_KEYS.set]?.startsWith(`${project}/`) === true && config[APPLY_KEYS.set]?.includes(url) === true,
+});
+
 function instanceOf(listed: ListedInstance, world: World, markers: Markers): Instance {
-  const { project, name, type, location: member, status, profiles } = listed;
+  const { project, name, type, location: member, status } = listed;
   const pool = Object.values(listed.expanded_devices).find(({ path }) => path === '/')?.['pool'] ?? NOTHING;
   const place = { project, name, type, member, pool };
-  const resolve = (devices: DevicesMap): Devices => {
-    const found: Devices = { disks: {}, nics: {} };
-    for (const [device, { source, network, pool = '' }] of Object.entries(devices)) {
+  const contentOf = ({ devices, profiles, config }: Configured, marker: string): Snapshot => {
+    const found: Snapshot = { marker, note: config['user.note'] ?? '', profiles, disks: {}, nics: {}, dependents: {} };
+    for (const [device, { source, network, dependent, pool = '' }] of Object.entries(devices)) {
       const key = volumeKey({ project, member, pool, name: source ?? '' });
       if (source !== undefined) found.disks[device] = key in world.volumes ? key : NOTHING;
       if (network !== undefined) found.nics[device] = network in world.networks ? network : NOTHING;
+      if (dependent === 'true') found.dependents[device] = true;
     }
     return found;
   };
-  const snapshots = (listed.snapshots ?? []).map(
-    (one) => [one.name, { marker: markers.read(place, one.name), ...resolve(one.devices) }] as const,
-  );
-  return { ...place, status, profiles, marker: markers.read(place), ...resolve(listed.devices), snapshots: Object.fromEntries(snapshots) };
+  const snapshots = Object.fromEntries((listed.snapshots ?? []).map((one) => [one.name, contentOf(one, markers.read(place, one.name))]));
+  return { ...place, status, ...contentOf(listed, markers.read(place)), snapshots, hints: hintsOf(listed, `/instances/${name}`) };
 }

@@ -1,32 +1,44 @@
 /** The random operator: rounds of everyday commands, each from an empty cluster to an empty one. See docs/internals/operator.md. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { ROOT } from '../harness/root.js';
 import { Seeded } from '../simulation/seeded.js';
+import { chooseAction, type Mix } from './choose.js';
+import { closingCommands } from './closing.js';
 import { OperatedCluster } from './cluster.js';
-import { type Command, type Finding, lineOf, Session } from './session.js';
+import { type Action, linesOf } from './script.js';
+import { type Finding, Session } from './session.js';
 import { shrink } from './shrink.js';
-import { STEP_KINDS } from './steps/all.js';
-import { Choice } from './steps/step.js';
-import { Impossible, MEMBERS } from './world.js';
+import type { State } from './world.js';
 
 const ROUND_STEPS = 150;
-const KILL_DELAY_MS_MAX = 300;
-const WEIGHTED = Object.entries(STEP_KINDS).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry));
 
-export interface OperatorOptions {
+export interface OperatorOptions extends Mix {
   /** Round N uses this seed plus N. */
   readonly seed: number;
   readonly steps: number;
   readonly isReal?: boolean;
-  /** The share of commands during which a member is killed. */
-  readonly kills?: number;
-  readonly shrinks?: boolean;
+  /** For how long it may shorten the script of each finding. */
+  readonly shrinkMs?: number;
+  /** Ends the run after the closing commands of the present round. */
   readonly signal?: AbortSignal;
   readonly onFinding?: (report: string) => void;
+  readonly onAction?: (action: Action) => void;
+}
+
+export interface Summary {
+  readonly steps: number;
+  /** The kind of each command that has succeeded. */
+  readonly succeeded: readonly string[];
+  readonly findings: readonly string[];
 }
 
 interface Round {
-  readonly script: readonly Command[];
+  readonly script: readonly Action[];
+  /** The commands after the script, if the last of them has the finding. */
+  readonly closing: readonly Action[];
   readonly finding: Finding | undefined;
-  readonly succeeded: number;
+  readonly succeeded: readonly string[];
 }
 
 export class Operator {
@@ -34,16 +46,21 @@ export class Operator {
 
   constructor(private readonly options: OperatorOptions) {}
 
+  private get isInterrupted(): boolean {
+    return this.options.signal?.aborted === true;
+  }
+
   /** A finding ends its round, and the next round begins. */
-  async run(): Promise<{ readonly succeeded: number; readonly findings: readonly string[] }> {
-    const findings: string[] = [];
-    let succeeded = 0;
+  async run(): Promise<Summary> {
+    const host = { isReal: this.options.isReal === true, hasRestic: existsSync(join(ROOT, '.build/native/restic')) };
+    const [findings, succeeded]: [string[], string[]] = [[], []];
+    let steps = 0;
     try {
-      for (let seed = this.options.seed, left = this.options.steps; left > 0; seed++) {
-        const [random, length] = [new Seeded(seed), Math.min(left, ROUND_STEPS)];
-        const round = await this.play((session, at) => (at < length ? this.choose(random, session) : undefined));
-        left -= round.script.length;
-        succeeded += round.succeeded;
+      for (let seed = this.options.seed; steps < this.options.steps && !this.isInterrupted; seed++) {
+        const [random, length] = [new Seeded(seed), Math.min(this.options.steps - steps, ROUND_STEPS)];
+        const round = await this.play((state, at) => (at < length ? chooseAction(random, state, host, this.options) : undefined));
+        steps += round.script.length;
+        succeeded.push(...round.succeeded);
         if (round.finding === undefined) continue;
         const report = await this.report(round, seed);
         findings.push(report);
@@ -52,53 +69,47 @@ export class Operator {
     } finally {
       await this.discardCluster();
     }
-    return { succeeded, findings };
+    return { steps, succeeded, findings };
   }
 
-  private choose(random: Seeded, { world, exports }: Session): Command {
-    for (;;) {
-      const [kind, maker] = random.pick(WEIGHTED);
-      try {
-        const command = {
-          ...maker.choose(new Choice(random, world, exports, this.options.isReal === true)),
-          kind,
-          via: random.pick(MEMBERS),
-        };
-        const kill = { member: random.pick(MEMBERS), afterMs: random.below(KILL_DELAY_MS_MAX) };
-        return random.chance(this.options.kills ?? 0) ? { ...command, kill } : command;
-      } catch (error) {
-        if (!(error instanceof Impossible)) throw error;
-      }
-    }
-  }
-
-  private async play(next: (session: Session, at: number) => Command | undefined): Promise<Round> {
-    this.cluster ??= await OperatedCluster.start(this.options.isReal === true);
-    const session = new Session(this.cluster);
-    const script: Command[] = [];
+  /** @param restores Whether to restore every snapshot, export and backup before everything is deleted. */
+  private async play(next: (state: State, at: number) => Action | undefined, restores = true): Promise<Round> {
+    const cluster = (this.cluster ??= await OperatedCluster.start(this.options.isReal === true));
+    await cluster.clearArchive();
+    const session = new Session(cluster);
+    const run = (action: Action, list: Action[]): Promise<Finding | undefined> => {
+      this.options.onAction?.(action);
+      list.push(action);
+      return session.run(action);
+    };
+    const [script, closing]: [Action[], Action[]] = [[], []];
     let finding: Finding | undefined;
     while (finding === undefined) {
-      this.options.signal?.throwIfAborted();
-      const command = next(session, script.length);
-      if (command === undefined) break;
-      script.push(command);
-      finding = await session.run(command);
+      const action = this.isInterrupted ? undefined : next(session.state, script.length);
+      if (action === undefined) break;
+      finding = await run(action, script);
     }
-    const leftover = await session.deleteEverything();
-    if (leftover !== undefined) await this.discardCluster();
-    return { script, finding: finding ?? leftover, succeeded: session.succeeded };
+    const succeeded = [...session.succeeded];
+    let last = finding === undefined ? undefined : await session.startOver();
+    for (const command of last === undefined ? closingCommands(() => session.state, restores && finding === undefined) : []) {
+      last = await run({ commands: [command] }, closing);
+      if (last !== undefined) break;
+    }
+    if (last !== undefined) await this.discardCluster();
+    return { script, closing: finding === undefined ? closing : [], finding: finding ?? last, succeeded };
   }
 
   private async report(round: Round, seed: number): Promise<string> {
     let shortest = round;
-    if (this.options.shrinks === true)
-      await shrink(round.script, async (script) => {
-        const replayed = await this.play((_session, at) => script[at]);
-        if (replayed.finding?.title === round.finding?.title) shortest = replayed;
-        return shortest === replayed;
-      });
-    const { script, finding } = shortest;
-    const lines = [...script.map(lineOf), ...(finding?.details ?? [])];
+    const deadline = Date.now() + (this.options.shrinkMs ?? 0);
+    await shrink(round.script, async (script) => {
+      if (Date.now() >= deadline || this.isInterrupted) return false;
+      const replayed = await this.play((_state, at) => script[at], round.closing.length > 0);
+      if (replayed.finding?.title === round.finding?.title) shortest = replayed;
+      return shortest === replayed;
+    });
+    const { script, closing, finding } = shortest;
+    const lines = [...[...script, ...closing].flatMap(linesOf), ...(finding?.details ?? [])];
     return [`${finding?.title} (again: --seed ${seed} --steps ${round.script.length})`, ...lines.map((line) => `  ${line}`)].join('\n');
   }
 

@@ -1,22 +1,24 @@
-/** Runs commands on an empty cluster, and judges each by the model. */
+/** Runs actions on a cluster that is empty at first, and judges each by the model. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
-import { HANG, type OperatedCluster } from './cluster.js';
-import type { Exports, Step } from './steps/step.js';
-import { differences, emptyWorld, Impossible, MEMBERS, withLooseEnds, type World } from './world.js';
+import { HANG, type Reply } from './clients.js';
+import type { OperatedCluster } from './cluster.js';
+import { differences } from './compare.js';
+import { disturb, untilIdle } from './disturb.js';
+import { type Attempt, certainArchive, ordersOf, predict, wasDue } from './outcomes.js';
+import { matches } from './routes.js';
+import type { Action, Command } from './script.js';
+import { emptyArchive, emptyWorld, Impossible, isEmpty, MEMBERS, type State } from './world.js';
 
 /** A member may finish its clean-up after the reply, and recovers in the background after a restart. */
 const CLEAN_UP_MS = 5_000;
-const RECOVERY_MS = 30_000;
-const INTERNAL_ERROR = /internal (server )?error|unexpected error|\bE[A-Z]{4,}\b|SQLITE_|TypeError|invariant/;
-
-export interface Command extends Step {
-  readonly kind: string;
-  /** The member that the client talks to. */
-  readonly via: string;
-  /** A member that gets SIGKILL while the command runs, and then starts again. */
-  readonly kill?: { readonly member: string; readonly afterMs: number };
-}
+const RECOVERY_MS = 45_000;
+const BUG = /internal (server )?error|unexpected error|SQLITE_|TypeError|invariant/i;
+/** With all members up, no error of the system reaches the user either. */
+const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
+const UNKNOWN_OUTCOME = /may have succeeded|is not known|saved but not in effect/;
+/** The client read an object, and the other command changed it before the client wrote it back. */
+const LOST_RACE = /ETag doesn't match/;
 
 export interface Finding {
   /** A shorter script must end with the same one. */
@@ -24,90 +26,124 @@ export interface Finding {
   readonly details: readonly string[];
 }
 
-export const lineOf = ({ via, command, kill }: Command): string =>
-  `${via}$ incus ${command.replace(/ +/g, ' ').trim()}${kill === undefined ? '' : `  # kill -9 ${kill.member} after ${kill.afterMs} ms`}`;
+interface Ran extends Attempt {
+  readonly step: Command;
+  readonly reply: Reply;
+}
 
 export class Session {
-  world = emptyWorld();
-  exports: Exports = { instances: {}, volumes: {} };
-  succeeded = 0;
+  state: State = { world: emptyWorld(), archive: emptyArchive() };
+  /** The kind of each command that has succeeded. */
+  readonly succeeded: string[] = [];
 
   constructor(private readonly cluster: OperatedCluster) {}
 
-  async run(command: Command): Promise<Finding | undefined> {
-    const { kind, via, kill } = command;
-    const predicted = this.predict(command);
-    const [error] = await Promise.all([this.cluster.run(via, command.command), kill && this.crash(kill)]);
-    const finding = (what: string, ...details: string[]): Finding => ({
-      title: `${kind}: ${what}`,
-      details: [error ?? [], details].flat(),
+  async run(action: Action): Promise<Finding | undefined> {
+    const before = this.state;
+    const members = Object.keys(before.world.members);
+    // In a shortened script, a member may be missing that was there.
+    const involved = [
+      ...action.commands.filter(({ joins }) => joins !== true).map(({ via }) => via),
+      action.disturbance?.member ?? MEMBERS[0],
+    ];
+    if (!involved.every((member) => members.includes(member))) return undefined;
+
+    let ran: readonly Ran[] = [];
+    const finding = (what: string, details: readonly string[] = []): Finding => ({
+      title: `${action.commands.map(({ kind }) => kind).join(' & ')}${action.disturbance ? `, ${action.disturbance.signal}` : ''}: ${what}`,
+      details: [
+        ...ran.map(({ reply }) => (reply.status === 0 ? 'Succeeded' : reply.stderr.trim())),
+        ...details,
+        ...this.cluster.newErrors(),
+      ],
     });
-    if (error === HANG) return finding('it hangs');
-    if (error === undefined) {
-      if (predicted instanceof Impossible) return finding('it succeeded, but must be refused', predicted.message);
-      this.succeeded++;
-      this.exports = predicted.exports;
-      const wrong = await this.awaitOneOf([predicted.world], command);
-      return wrong.length === 0 ? undefined : finding('it succeeded with a wrong result', ...wrong);
-    }
-    const isPossible = !(predicted instanceof Impossible);
-    const wasDue = isPossible && command.mayFail?.(this.world) !== true;
-    const wrong = await this.awaitOneOf([this.world, ...(kill && isPossible ? [predicted.world] : [])], command);
-    if (wrong.length > 0) return finding(kill ? 'it ended neither whole nor undone' : 'it failed, but changed something', ...wrong);
-    if (kill) return undefined;
-    if (INTERNAL_ERROR.test(error)) return finding('it failed with an internal error');
-    return wasDue ? finding('it was refused') : undefined;
-  }
-
-  /** Everything can be deleted, and nothing is left. */
-  async deleteEverything(): Promise<Finding | undefined> {
-    const [via] = MEMBERS;
-    const { instances, volumes, profiles, networks } = await this.cluster.observe(via);
-    for (const command of [
-      ...Object.values(instances).map(({ name, project }) => `delete --force ${name} --project ${project}`),
-      ...Object.values(volumes).map(
-        (one) => `storage volume delete ${one.pool} ${one.name} --project ${one.project} --target ${one.member}`,
-      ),
-      ...Object.keys(profiles).map((name) => `profile delete ${name}`),
-      ...Object.keys(networks).map((name) => `network delete ${name}`),
-    ]) {
-      const error = await this.cluster.run(via, command);
-      if (error !== undefined) return { title: 'at the end, something cannot be deleted', details: [`incus ${command}`, error] };
-    }
-    const left = await this.awaitOneOf([emptyWorld()], { via });
-    return left.length === 0 ? undefined : { title: 'at the end, something is left', details: left };
-  }
-
-  private predict(step: Step): { readonly world: World; readonly exports: Exports } | Impossible {
-    const [world, exports] = [structuredClone(this.world), structuredClone(this.exports)];
     try {
-      step.effect(world, exports);
-      return { world: withLooseEnds(world), exports };
+      ran = await this.perform(action, members);
     } catch (error) {
-      if (error instanceof Impossible) return error;
-      throw error;
+      return finding('the cluster does not recover', [messageOf(error)]);
     }
+    if (ran.some(({ reply }) => reply.stderr === HANG)) return finding('it hangs');
+    for (const { step, result } of ran) if (result === 'succeeded') this.succeeded.push(step.kind);
+    const wrong = await this.awaitOutcome(ran, action);
+    if (wrong instanceof Impossible) return finding('it succeeded, but must be refused', [wrong.message]);
+    if (wrong.length > 0) return finding(titleOfWrongResult(ran), wrong);
+    const problem = ran.map((one) => this.problemOf(one, ran, before, action)).find((one) => one !== undefined);
+    return problem === undefined ? undefined : finding(problem);
   }
 
-  private async crash({ member, afterMs }: NonNullable<Command['kill']>): Promise<void> {
-    await pause(afterMs);
-    await this.cluster.daemon(member).crash();
-    await this.cluster.daemon(member).launch();
+  /** After a finding, continues from what the cluster shows. @returns A finding if that cannot be deleted. */
+  async startOver(): Promise<Finding | undefined> {
+    const world = await this.cluster.observe(MEMBERS[0], true).catch(messageOf);
+    if (typeof world === 'string') return { title: 'the cluster does not answer', details: [world] };
+    this.state = { world, archive: emptyArchive() };
+    return isEmpty(world.strays) ? undefined : { title: 'files are left', details: Object.keys(world.strays) };
   }
 
-  /** @returns The differences from the nearest of these worlds, if the cluster reaches none. */
-  private async awaitOneOf(worlds: readonly World[], { via, kill }: Pick<Command, 'via' | 'kill'>): Promise<string[]> {
-    const deadline = Date.now() + (kill ? RECOVERY_MS : CLEAN_UP_MS);
-    for (;;) {
+  private async perform({ commands, disturbance }: Action, members: readonly string[]): Promise<Ran[]> {
+    const running = Promise.all(commands.map((command) => this.attempt(command)));
+    if (disturbance === undefined) return running;
+    const [ran] = await Promise.all([running, disturb(this.cluster, disturbance, running)]);
+    await untilIdle(this.cluster, members);
+    return Promise.all(
+      ran.map(async (one) => {
+        if (one.result === 'succeeded' || one.step.isRepeated !== true) return one;
+        const again = await this.attempt(one.step);
+        return again.result === 'succeeded' ? again : { ...again, result: 'unknown' };
+      }),
+    );
+  }
+
+  private async attempt(step: Command): Promise<Ran> {
+    const input = typeof step.input === 'function' ? await step.input(this.cluster) : step.input;
+    const reply = await this.cluster.run(step.via, step.command, input);
+    return { step, reply, result: reply.status === 0 ? 'succeeded' : UNKNOWN_OUTCOME.test(reply.stderr) ? 'unknown' : 'failed' };
+  }
+
+  /** Judges the reply of a command that left the right world. */
+  private problemOf({ step, reply, result }: Ran, ran: readonly Ran[], before: State, { disturbance }: Action): string | undefined {
+    const { route } = step;
+    if (result === 'succeeded')
+      return route === undefined || reply.requests.some((sent) => matches(route, sent)) ? undefined : `the client did not send ${route}`;
+    if (BUG.test(reply.stderr)) return 'it failed with an internal error';
+    if (disturbance !== undefined) return undefined;
+    if (SYSTEM_ERROR.test(reply.stderr)) return 'it failed with an internal error';
+    if (result === 'unknown') return 'its outcome is unknown without a cause';
+    const others = ran.filter((other) => other.step !== step && other.result === 'succeeded').map((other) => other.step);
+    if (ran.length > 1 && LOST_RACE.test(reply.stderr)) return undefined;
+    return wasDue(before, step, others, this.state.world) ? 'it was refused' : undefined;
+  }
+
+  /** @returns The differences from the nearest world that the model allows, if the cluster reaches none. */
+  private async awaitOutcome(ran: readonly Ran[], { commands, disturbance }: Action): Promise<string[] | Impossible> {
+    const observer = commands.find(({ isAlone }) => isAlone !== true)?.via ?? MEMBERS[0];
+    const deadline = Date.now() + (disturbance === undefined ? CLEAN_UP_MS : RECOVERY_MS);
+    for (let retries = 0; ; retries++) {
       const isLate = Date.now() > deadline;
-      const found = await this.cluster.observe(via).catch(messageOf);
-      const wrong = worlds.map((world) => differences(world, found)).reduce((a, b) => (b.length < a.length ? b : a));
-      if (typeof found !== 'string' && wrong.length === 0) {
-        this.world = found;
-        this.cluster.markers.renew(found);
-      }
-      if (wrong.length === 0 || isLate) return wrong;
-      await pause(200);
+      const wrong = await this.adopt(ran, observer, retries > 0 || disturbance !== undefined);
+      if (isLate || wrong instanceof Impossible || wrong.length === 0) return wrong;
+      await pause(Math.min(20 * 3 ** retries, 2000));
     }
   }
+
+  /** Continues from what the cluster shows, if the model allows that. */
+  private async adopt(ran: readonly Ran[], observer: string, isAfresh: boolean): Promise<string[] | Impossible> {
+    const seen = await this.cluster.observe(observer, isAfresh).catch(messageOf);
+    if (typeof seen === 'string') return [seen];
+    const predictions = ordersOf(ran).map((order) => predict(this.state, order, seen));
+    const [nearest, ...others] = predictions
+      .flatMap((one) => (one instanceof Impossible ? [] : { archive: one.archive, wrong: differences(one.world, seen) }))
+      .sort((a, b) => a.wrong.length - b.wrong.length);
+    if (nearest === undefined) return new Impossible(predictions.map(messageOf).join('; or '));
+    if (nearest.wrong.length > 0) return nearest.wrong;
+    const alternatives = others.filter(({ wrong }) => wrong.length === 0).map(({ archive }) => archive);
+    this.cluster.markers.renew(seen);
+    this.state = { world: seen, archive: certainArchive([nearest.archive, ...alternatives]) };
+    return [];
+  }
+}
+
+function titleOfWrongResult(ran: readonly Ran[]): string {
+  if (ran.some(({ result }) => result === 'unknown')) return 'it ended neither whole nor undone';
+  if (ran.length > 1) return 'no order of the commands explains the result';
+  return ran[0]?.result === 'succeeded' ? 'it succeeded with a wrong result' : 'it failed, but changed something';
 }

@@ -1,10 +1,13 @@
 /** The model: what a cluster holds, as plain data. A step predicts the next world, and the cluster must show that one. */
 
 export const MEMBERS = ['m1', 'm2', 'm3'] as const;
-/** `team` has its own volumes, and shares profiles, networks and images. */
+/** `team` has its own volumes and buckets, and shares profiles, networks and images. */
 export const PROJECTS = ['default', 'team'] as const;
 export const SHARED_POOL = 'shared';
-export const POOLS = ['default', 'other', SHARED_POOL] as const;
+export const LOCAL_POOLS = ['default', 'other'] as const;
+export const POOLS = [...LOCAL_POOLS, SHARED_POOL] as const;
+/** The name, the directory and the password of the backup repository. */
+export const REPOSITORY = 'vault';
 
 /** In a prediction: any value will do. */
 export const ANY = '(any)';
@@ -20,51 +23,109 @@ export interface Devices {
   nics: Record<string, string>;
 }
 
+/** What a snapshot keeps of an instance. */
 export interface Snapshot extends Devices {
   marker: string;
-}
-
-export interface Instance extends Snapshot {
-  project: string;
-  name: string;
-  type: string;
-  member: string;
-  pool: string;
-  status: string;
+  /** The key `user.note`, which stands for all configuration. */
+  note: string;
   profiles: string[];
-  snapshots: Record<string, Snapshot>;
+  /** The disks whose volumes are dependent. */
+  dependents: Record<string, true>;
 }
 
-export interface VolumePlace {
+/** Keys that the server or a step has set. They decide what later commands do, and are read but not predicted. */
+export interface Hints {
+  /** The member that the instance was evacuated from. */
+  origin?: string | undefined;
+  /** It was stopped by an evacuation, or still runs. */
+  wasRunning?: boolean;
+  replicas?: string | undefined;
+  /** `incus apply --prune` may delete it. */
+  isApplied?: boolean;
+}
+
+/** Of a volume or a bucket, or of an instance's root volume. */
+export interface Place {
   project: string;
   name: string;
   pool: string;
-  /** In the shared pool it says nothing about the volume. */
+  /** In the shared pool it says nothing about a custom volume. */
   member: string;
 }
 
-export interface Volume extends VolumePlace {
+export interface Instance extends Snapshot, Place {
+  type: 'container' | 'virtual-machine';
+  status: string;
+  snapshots: Record<string, Snapshot>;
+  hints: Hints;
+}
+
+export interface Volume extends Place {
+  type: 'filesystem' | 'block';
   marker: string;
   snapshots: Record<string, string>;
+  hints: Hints;
+}
+
+export interface Bucket extends Place {
+  type: 'bucket';
+  marker: string;
 }
 
 export interface World {
+  /** The status of each member that has not been removed. */
+  members: Record<string, string>;
   instances: Record<string, Instance>;
   volumes: Record<string, Volume>;
-  profiles: Record<string, true>;
+  buckets: Record<string, Bucket>;
+  /** The network of each profile's NIC, or an empty text. */
+  profiles: Record<string, string>;
   networks: Record<string, true>;
-  /** Directories in the pools that belong to no instance, volume or snapshot. */
+  repositories: Record<string, true>;
+  /** Directories in the pools that belong to nothing above. */
   strays: Record<string, true>;
 }
 
-export const emptyWorld = (): World => ({ instances: {}, volumes: {}, profiles: {}, networks: {}, strays: {} });
+/** An instance with the content of its dependent volumes, by disk. */
+export interface SavedInstance {
+  readonly instance: Instance;
+  readonly volumes: Record<string, Volume>;
+}
+
+/** What exports and backups held when they were written. The cluster does not show that until they are restored. */
+export interface Archive {
+  readonly instanceExports: Record<string, SavedInstance>;
+  readonly volumeExports: Record<string, Volume>;
+  readonly bucketExports: Record<string, Bucket>;
+  /** The latest of each name. */
+  readonly instanceBackups: Record<string, Instance>;
+  readonly volumeBackups: Record<string, Volume>;
+}
+
+export interface State {
+  readonly world: World;
+  readonly archive: Archive;
+}
+
+export const emptyWorld = (): World => ({
+  members: Object.fromEntries(MEMBERS.map((member) => [member, 'Online'])),
+  ...{ instances: {}, volumes: {}, buckets: {}, profiles: {}, networks: {}, repositories: {}, strays: {} },
+});
+
+export const emptyArchive = (): Archive => ({
+  ...{ instanceExports: {}, volumeExports: {}, bucketExports: {}, instanceBackups: {}, volumeBackups: {} },
+});
 
 export const instanceKey = ({ project, name }: Pick<Instance, 'project' | 'name'>): string => `${project}/${name}`;
-export const volumeKey = ({ project, pool, name, member }: VolumePlace): string =>
+export const volumeKey = ({ project, pool, name, member }: Place): string =>
   `${project}/${pool}/${name}${pool === SHARED_POOL ? '' : `@${member}`}`;
 
 /** The model knows no way for a command to succeed. */
 export class Impossible extends Error {}
+
+export function requireThat(condition: boolean, what: string): void {
+  if (!condition) throw new Impossible(`it needs ${what}`);
+}
 
 export function get<T>(objects: Record<string, T>, key: string): T {
   const found = objects[key];
@@ -83,33 +144,4 @@ export function take<T>(objects: Record<string, T>, key: string): T {
   return found;
 }
 
-export const reaches = (instance: Instance, volume: VolumePlace | undefined): boolean =>
-  volume?.project === instance.project && (volume.pool === SHARED_POOL || volume.member === instance.member);
-
-/** The devices of all instances and snapshots follow a volume or a network. */
-export function follow(world: World, kind: keyof Devices, from: string, to: string): void {
-  for (const instance of Object.values(world.instances))
-    for (const { [kind]: devices } of [instance, ...Object.values(instance.snapshots)])
-      for (const name of Object.keys(devices)) if (devices[name] === from) devices[name] = to;
-}
-
-/** A device that leads nowhere gets whatever has the name later. A snapshot may lose what its devices name; an instance may not. */
-export function withLooseEnds(world: World): World {
-  for (const instance of Object.values(world.instances))
-    for (const { disks, nics } of Object.values(instance.snapshots)) {
-      for (const [name, key] of Object.entries(disks)) if (!reaches(instance, world.volumes[key])) disks[name] = ANY;
-      for (const [name, network] of Object.entries(nics)) if (!(network in world.networks)) nics[name] = ANY;
-    }
-  for (const kind of ['disks', 'nics'] as const) follow(world, kind, NOTHING, ANY);
-  for (const volume of Object.values(world.volumes)) if (volume.pool === SHARED_POOL) volume.member = ANY;
-  return world;
-}
-
-export function differences(expected: unknown, found: unknown, path: readonly string[] = []): string[] {
-  if (expected === found || (expected === ANY && found !== undefined)) return [];
-  if (!isObject(expected) || !isObject(found)) return [`${path.join(' ')}: expected ${show(expected)}, found ${show(found)}`];
-  return Object.keys({ ...expected, ...found }).flatMap((key) => differences(expected[key], found[key], [...path, key]));
-}
-
-const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
-const show = (value: unknown): string => (value === undefined ? 'none' : typeof value === 'string' ? value : 'one');
+export const isEmpty = (objects: object): boolean => Object.keys(objects).length === 0;

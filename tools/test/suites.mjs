@@ -105,6 +105,7 @@ export const SUITES = [
 
   // The tests from here on spend part of their time waiting. The simulations only compute, so they come last and fill the gaps.
   { ...onHost('system/containers', system('quickstart. lxc-driver.')), tier: 'test', needs: [...BUILT, 'types', 'restic'] },
+  { name: 'system/operator', tier: 'test', tests: system('operator.'), needs: [...BUILT, 'restic'], usesHost: true },
   onHost('installed', ['test/installed/'], 'Debian hosts', 'packaged Node', 'released packages'),
   { ...onHost('conformance', ['test/conformance/']), needs: [...BUILT, 'stock programs'], needsRoot: false },
   onHost('system', ['test/system/'], 'packaged Node', 'released daemon', 'S3 server'),

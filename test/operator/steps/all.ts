@@ -1,6 +1,32 @@
+import { APPLY_STEPS } from './apply.js';
+import { BACKUP_STEPS } from './backups.js';
+import { BUCKET_STEPS } from './buckets.js';
+import { COPY_STEPS } from './copies.js';
+import { DEVICE_STEPS } from './devices.js';
+import { EXPORT_STEPS } from './exports.js';
 import { INSTANCE_STEPS } from './instances.js';
+import { MEMBER_STEPS } from './members.js';
+import { MOVE_STEPS } from './moves.js';
+import { REPLICATION_STEPS } from './replication.js';
 import { SETTING_STEPS } from './settings.js';
+import { SNAPSHOT_STEPS } from './snapshots.js';
 import type { StepKind } from './step.js';
 import { VOLUME_STEPS } from './volumes.js';
 
-export const STEP_KINDS: Record<string, StepKind> = { ...INSTANCE_STEPS, ...VOLUME_STEPS, ...SETTING_STEPS };
+const CHANGES: Record<string, StepKind> = {
+  ...{ ...INSTANCE_STEPS, ...MOVE_STEPS, ...COPY_STEPS, ...SNAPSHOT_STEPS, ...EXPORT_STEPS, ...VOLUME_STEPS, ...DEVICE_STEPS },
+  ...{ ...SETTING_STEPS, ...BUCKET_STEPS, ...BACKUP_STEPS, ...REPLICATION_STEPS, ...APPLY_STEPS, ...MEMBER_STEPS },
+};
+
+const WITH_DRY_RUN = ['delete', 'move to a member', 'move to a pool', 'move to a project', 'restore', 'rebuild'];
+
+export const STEP_KINDS: Record<string, StepKind> = {
+  ...CHANGES,
+  'dry run': {
+    weight: 3,
+    choose(choice) {
+      const [, kind] = choice.of(Object.entries(CHANGES).filter(([name]) => WITH_DRY_RUN.includes(name)));
+      return { command: `${kind.choose(choice).command} --dry-run`, effect: () => undefined, mayFail: () => true };
+    },
+  },
+};

@@ -1,67 +1,78 @@
-/** Profiles, networks and devices. */
-import { add, follow, get, take, type World } from '../world.js';
-import { isBroken } from './instances.js';
-import { type Choice, requireThat, type StepKind } from './step.js';
+/** Profiles and networks. */
+import { DELETED, follow, replaceProfile, savedInstancesOf } from '../relations.js';
+import { add, get, requireThat, take } from '../world.js';
+import { inProject, type Step, type StepKind } from './step.js';
 
-const isUsed = ({ instances }: World, name: string): boolean =>
-  Object.values(instances).some(({ profiles, nics }) => [...profiles, ...Object.values(nics)].includes(name));
+export const createProfile = (name: string): Step => ({
+  command: `profile create ${name}`,
+  effect: (world) => add(world.profiles, name, ''),
+});
 
-function lifeOf(noun: 'profile' | 'network', options: string): Record<string, StepKind> {
-  const kind = `${noun}s` as const;
-  const newName = (choice: Choice): string => choice.name(noun, 2);
-  return {
-    [`create a ${noun}`]: {
-      weight: 1,
-      choose(choice) {
-        requireThat(!choice.isReal || noun !== 'network', 'a host for each member');
-        const name = newName(choice);
-        return { command: `${noun} create ${name} ${options}`, effect: (world) => add(world[kind], name, true) };
-      },
-    },
-    [`rename a ${noun}`]: {
-      weight: 1,
-      choose(choice) {
-        const [from, to] = [choice.keyOf(choice.world[kind]), newName(choice)];
-        return {
-          command: `${noun} rename ${from} ${to}`,
-          effect(world) {
-            add(world[kind], to, get(world[kind], from));
-            take(world[kind], from);
-            follow(world, 'nics', from, to);
-            for (const instance of Object.values(world.instances))
-              instance.profiles = instance.profiles.map((one) => (one === from ? to : one));
-          },
-          // Incus renames no network in a cluster.
-          mayFail: () => noun === 'network',
-        };
-      },
-    },
-    [`delete a ${noun}`]: {
-      weight: 2,
-      choose(choice) {
-        const name = choice.keyOf(choice.world[kind]);
-        return {
-          command: `${noun} delete ${name}`,
-          effect(world) {
-            requireThat(!isUsed(world, name), `an unused ${noun}`);
-            take(world[kind], name);
-          },
-        };
-      },
-    },
-  };
-}
+export const deleteProfile = (name: string): Step => ({
+  command: `profile delete ${name}`,
+  effect(world, archive) {
+    requireThat(!Object.values(world.instances).some(({ profiles }) => profiles.includes(name)), 'an unused profile');
+    take(world.profiles, name);
+    replaceProfile(Object.values(world.instances), name, []);
+    replaceProfile(savedInstancesOf(archive), name, [`${name}${DELETED}`]);
+  },
+});
+
+export const deleteNetwork = (name: string): Step => ({
+  command: `network delete ${name}`,
+  effect(world) {
+    const used = [world.profiles, ...Object.values(world.instances).map(({ nics }) => nics)].flatMap((nics) => Object.values(nics));
+    requireThat(!used.includes(name), 'an unused network');
+    take(world.networks, name);
+  },
+});
 
 export const SETTING_STEPS: Record<string, StepKind> = {
-  ...lifeOf('profile', ''),
-  ...lifeOf('network', 'ipv4.address=none ipv6.address=none'),
-  'assign profiles': {
-    weight: 2,
+  'create a profile': { weight: 2, route: 'POST /1.0/profiles', choose: (choice) => createProfile(choice.name('profile', 2)) },
+  'rename a profile': {
+    weight: 1,
+    route: 'POST /1.0/profiles/{name}',
     choose(choice) {
-      const { name, key, scope } = choice.instance();
-      const more = Object.keys(choice.world.profiles).filter((profile) => choice.flag(profile));
+      const [from, to] = [choice.keyOf(choice.world.profiles), choice.name('profile', 3)];
       return {
-        command: `profile assign ${name} ${['default', ...more].join()} ${scope}`,
+        command: `profile rename ${from} ${to}`,
+        effect(world, archive) {
+          add(world.profiles, to, get(world.profiles, from));
+          take(world.profiles, from);
+          replaceProfile([...Object.values(world.instances), ...savedInstancesOf(archive)], from, [to]);
+        },
+      };
+    },
+  },
+  'delete a profile': {
+    weight: 2,
+    route: 'DELETE /1.0/profiles/{name}',
+    choose: (choice) => deleteProfile(choice.keyOf(choice.world.profiles)),
+  },
+  'add or remove the NIC of a profile': {
+    weight: 2,
+    route: 'PUT /1.0/profiles/{name}',
+    choose(choice) {
+      const [name, present] = choice.of(Object.entries(choice.world.profiles));
+      const network = present === '' ? choice.keyOf(choice.world.networks) : '';
+      return {
+        // A NIC of the instance has the same name, and replaces this one.
+        command: network === '' ? `profile device remove ${name} eth0` : `profile device add ${name} eth0 nic network=${network}`,
+        effect(world) {
+          requireThat((get(world.profiles, name) === '') !== (network === ''), 'a change');
+          if (network !== '') get(world.networks, network);
+          world.profiles[name] = network;
+        },
+      };
+    },
+  },
+  'assign profiles': {
+    weight: 3,
+    choose(choice) {
+      const { key, ...place } = choice.instance();
+      const more = Object.keys(choice.world.profiles).filter(() => choice.of([true, false]));
+      return {
+        command: `profile assign ${place.name} ${['default', ...more].join()} ${inProject(place)}`,
         effect(world) {
           for (const profile of more) get(world.profiles, profile);
           get(world.instances, key).profiles = ['default', ...more];
@@ -69,29 +80,35 @@ export const SETTING_STEPS: Record<string, StepKind> = {
       };
     },
   },
-  'add a NIC': {
-    weight: 3,
+  'create a network': {
+    weight: 2,
+    route: 'POST /1.0/networks',
     choose(choice) {
-      const [{ name, key, scope }, network] = [choice.instance(), choice.keyOf(choice.world.networks)];
+      requireThat(!choice.host.isReal, 'a host for each member');
+      const name = choice.name('network', 2);
+      return { command: `network create ${name} ipv4.address=none ipv6.address=none`, effect: (world) => add(world.networks, name, true) };
+    },
+  },
+  'rename a network': {
+    weight: 1,
+    route: 'POST /1.0/networks/{networkName}',
+    choose(choice) {
+      const [from, to] = [choice.keyOf(choice.world.networks), choice.name('network', 3)];
       return {
-        command: `config device add ${name} eth0 nic network=${network} ${scope}`,
+        command: `network rename ${from} ${to}`,
         effect(world) {
-          get(world.networks, network);
-          add(get(world.instances, key).nics, 'eth0', network);
+          add(world.networks, to, get(world.networks, from));
+          take(world.networks, from);
+          follow(world, 'nics', from, to);
         },
-        mayFail: ({ instances }) => isBroken(get(instances, key)),
+        // Incus renames no network in a cluster.
+        mayFail: () => true,
       };
     },
   },
-  'remove a device': {
-    weight: 8,
-    choose(choice) {
-      const { name, key, scope, disks, nics } = choice.instance();
-      const device = choice.keyOf({ ...disks, ...nics });
-      return {
-        command: `config device remove ${name} ${device} ${scope}`,
-        effect: (world) => take(get(world.instances, key)[device in disks ? 'disks' : 'nics'], device),
-      };
-    },
+  'delete a network': {
+    weight: 2,
+    route: 'DELETE /1.0/networks/{networkName}',
+    choose: (choice) => deleteNetwork(choice.keyOf(choice.world.networks)),
   },
 };

@@ -1,0 +1,44 @@
+/** Chooses the next action at random. */
+import type { Seeded } from '../simulation/seeded.js';
+import type { Action, Command } from './script.js';
+import { STEP_KINDS } from './steps/all.js';
+import { Choice, type Host } from './steps/step.js';
+import { Impossible, type State } from './world.js';
+
+export interface Mix {
+  /** The kinds of steps that are left out. */
+  readonly without: readonly string[];
+  /** The shares of actions with a second command, a killed member, and a silent member. */
+  readonly pairs: number;
+  readonly kills: number;
+  readonly silences: number;
+}
+
+const WEIGHTED = Object.entries(STEP_KINDS).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry));
+
+export function chooseAction(random: Seeded, state: State, host: Host, mix: Mix): Action {
+  const choice = new Choice(random, state, host);
+  const first = chooseCommand(choice, mix);
+  const second = first.isAlone !== true && random.chance(mix.pairs) ? chooseCommand(choice, mix) : undefined;
+  const commands = second === undefined || second.isAlone === true ? [first] : [first, second];
+  const signal = random.chance(mix.kills) ? 'SIGKILL' : random.chance(mix.silences) ? 'SIGSTOP' : undefined;
+  // A client waits for its own member without a limit.
+  const victims = Object.keys(state.world.members).filter((member) => signal === 'SIGKILL' || commands.every(({ via }) => via !== member));
+  // With fewer members, only one of them votes.
+  if (signal === undefined || first.isUndisturbed === true || Object.keys(state.world.members).length < 3) return { commands };
+  // Most commands are short, so short delays are more likely.
+  const afterMs = Math.round((host.isReal ? 600 : 150) * random.next() ** 2);
+  return { commands, disturbance: { signal, member: random.pick(victims), afterMs } };
+}
+
+function chooseCommand(choice: Choice, { without }: Mix): Command {
+  for (;;) {
+    const [kind, maker] = choice.of(WEIGHTED);
+    if (without.includes(kind)) continue;
+    try {
+      return { kind, via: choice.member(), ...(maker.route === undefined ? {} : { route: maker.route }), ...maker.choose(choice) };
+    } catch (error) {
+      if (!(error instanceof Impossible)) throw error;
+    }
+  }
+}

@@ -1,0 +1,33 @@
+/** A script is a list of actions, which the operator can print, shorten and run again. */
+import type { Step } from './steps/step.js';
+
+export interface Command extends Step {
+  readonly kind: string;
+  /** The member that the client talks to. */
+  readonly via: string;
+  /** A request that the client must have sent if the command succeeded. */
+  readonly route?: string;
+}
+
+export interface Disturbance {
+  /** After SIGKILL the member starts again at once. After SIGSTOP it continues when the commands have ended. */
+  readonly signal: 'SIGKILL' | 'SIGSTOP';
+  readonly member: string;
+  readonly afterMs: number;
+}
+
+export interface Action {
+  /** They run at the same time. */
+  readonly commands: readonly Command[];
+  readonly disturbance?: Disturbance;
+}
+
+export function linesOf({ commands, disturbance }: Action): string[] {
+  const lines = commands.map(({ via, command, input }, at) => {
+    const redirection = typeof input === 'string' ? `<<<$'${input.replaceAll('\n', '\\n')}'` : '';
+    return `${via}$ incus ${command} ${redirection} ${at < commands.length - 1 ? '&' : ''}`.replace(/ +/g, ' ').trim();
+  });
+  return disturbance === undefined
+    ? lines
+    : [...lines, `  # ${disturbance.signal} to ${disturbance.member} after ${disturbance.afterMs} ms`];
+}

@@ -1,0 +1,73 @@
+/** Exports and imports of instances and custom volumes. */
+import { dependentsOf, isInService, profileNamesOf, putInstance, putVolume } from '../relations.js';
+import { get, type Instance, instanceKey, isEmpty, type Place, type SavedInstance, SHARED_POOL, type World } from '../world.js';
+import { copyDependents, copyOf, namingFlags } from './copies.js';
+import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
+
+export const newFile = (choice: Choice): string => `exports/${choice.name('', 1e6)}.tar.gz`;
+
+/** A profile may hold limits, without which the instance must not run. */
+export const lacksProfile = (world: World, instance: Instance): boolean =>
+  profileNamesOf(instance).some((profile) => profile !== 'default' && !(profile in world.profiles));
+
+/** The snapshots of a restored instance keep the profiles that still exist. */
+export function withPresentProfiles(world: World, instance: Instance): Instance {
+  for (const one of [instance, ...Object.values(instance.snapshots)])
+    one.profiles = profileNamesOf(one).filter((profile) => profile === 'default' || profile in world.profiles);
+  return instance;
+}
+
+export const importInstance = (file: string, saved: SavedInstance, place: Place): Step => ({
+  command: `import ${file} ${place.name} --storage ${place.pool} ${namingFlags(saved.instance, place.name)} ${inProject(place)}`,
+  via: place.member,
+  effect(world, archive, seen) {
+    const { instance, volumes } = get(archive.instanceExports, file);
+    const { member } = seen.instances[instanceKey(place)] ?? place;
+    const copy = withPresentProfiles(world, copyOf(instance, { ...place, member }));
+    putInstance(world, copy);
+    copyDependents(world, copy, volumes, saved.instance, { pool: place.pool });
+  },
+  mayFail: (world) =>
+    lacksProfile(world, saved.instance) || !isInService(world, place.member) || (place.pool === SHARED_POOL && !isEmpty(saved.volumes)),
+});
+
+export const importVolume = (file: string, place: Place): Step => ({
+  command: `storage volume import ${place.pool} ${file} ${place.name} ${onMember(place)}`,
+  effect: (world, archive) => putVolume(world, { ...get(archive.volumeExports, file), ...place }),
+});
+
+export const EXPORT_STEPS: Record<string, StepKind> = {
+  export: {
+    weight: 3,
+    route: 'POST /1.0/instances/{name}/backups',
+    choose(choice) {
+      const [{ key, ...place }, file] = [choice.instance(), newFile(choice)];
+      return {
+        command: `export ${place.name} ${file} ${inProject(place)}`,
+        effect(world, archive) {
+          const instance = get(world.instances, key);
+          archive.instanceExports[file] = { instance: copyOf(instance, {}), volumes: structuredClone(dependentsOf(world, instance)) };
+        },
+      };
+    },
+  },
+  import: {
+    weight: 3,
+    choose(choice) {
+      const [file, saved] = choice.of(Object.entries(choice.archive.instanceExports));
+      return importInstance(file, saved, choice.instancePlace());
+    },
+  },
+  'export a volume': {
+    weight: 1,
+    route: 'POST /1.0/storage-pools/{poolName}/volumes/{type}/{volumeName}/backups',
+    choose(choice) {
+      const [{ key, ...place }, file] = [choice.volume(), newFile(choice)];
+      return {
+        command: `storage volume export ${place.pool} ${place.name} ${file} ${onMember(place)}`,
+        effect: (world, archive) => (archive.volumeExports[file] = structuredClone(get(world.volumes, key))),
+      };
+    },
+  },
+  'import a volume': { weight: 1, choose: (choice) => importVolume(choice.keyOf(choice.archive.volumeExports), choice.volumePlace()) },
+};
