@@ -4,7 +4,7 @@ import { StatusCode } from '@incus/api/values/envelope.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { instancesAwayFrom } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
@@ -19,7 +19,7 @@ import {
   planRestore,
 } from '@incus/scheduler/evacuation.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
-import type { Candidate } from '@incus/scheduler/placement.js';
+import type { Candidate, Wish } from '@incus/scheduler/placement.js';
 import { type Planning, steered, unsteered } from '@incus/scheduler/planner.js';
 import { layoutOf } from '../instances/core/placement-rules.js';
 import { ClusterCpus } from '../instances/placement/cluster-cpus.service.js';
@@ -34,7 +34,8 @@ import type { RemoteInstance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
 import { withReplicas } from './replicated-wish.js';
 import { dependentDisks, isCephfsDisk, isRootDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
-import { remoteDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -112,7 +113,8 @@ export class MovableInstances {
 
   private describe(view: View, record: InstanceRecord, isRunning: boolean): MovableInstance {
     const { expandedConfig: config } = record;
-    const { devices, limits } = withReplicas(view, record);
+    const { devices, limits: ofReplicas } = withReplicas(view, record);
+    const limits = { ...ofReplicas, ...limitsOfLocalVolumes(view, record) };
     return {
       id: record.id,
       project: record.project,
@@ -152,6 +154,15 @@ function isOnSharedStorage(view: View, { nodeId, devices, expandedDevices }: Ins
   return pool !== undefined && isSharedPool(pool) && dependentDisks(devices).length === 0;
 }
 
+/** No kind of move takes a local volume along with an instance on shared storage, whatever its `cluster.evacuate` says. */
+function limitsOfLocalVolumes(view: View, instance: InstanceRecord): Pick<Wish, 'unfit'> {
+  const volumes = new DiskVolumes(view);
+  const [, disk] = volumeDisks(instance.expandedDevices).find(([, one]) => !canFollow(view, one) && volumes.of(instance, one)) ?? [];
+  if (disk === undefined || !isOnSharedStorage(view, instance)) return {};
+  const others = listNodes(view).filter(({ id }) => id !== instance.nodeId);
+  return { unfit: new Map(others.map(({ name }) => [name, `does not have its volume ${JSON.stringify(volumeNameOf(disk))}`])) };
+}
+
 /** The first device that exists on this member only, in the contract's order of looking. */
 function boundDevice(view: View, devices: DevicesMap): string | undefined {
   const name = Object.keys(devices)
@@ -161,7 +172,7 @@ function boundDevice(view: View, devices: DevicesMap): string | undefined {
 }
 
 function canFollow(view: View, device: Readonly<Record<string, string>>): boolean {
-  if (isCephfsDisk(device) || (device['type'] === 'disk' && remoteDriverOf(view, device['pool'] ?? '') !== undefined)) return true;
+  if (isCephfsDisk(device) || (device['type'] === 'disk' && sharedDriverOf(view, device['pool'] ?? '') !== undefined)) return true;
   if (device['type'] === 'none' || isTmpfsDisk(device) || (device['type'] === 'disk' && isFalse(device['attached']))) return true;
   if (device['type'] === 'disk')
     return device['path'] === '/' || device['source'] === 'cloud-init:config' || device['source'] === 'agent:config';

@@ -1,6 +1,6 @@
 import { replicationEntries } from '@incus/api/instances/replication-config.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import { volumeDisks } from '@incus/db/repositories/admission/volume-claims.js';
+import { volumeDisks } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { planReplication, volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';

@@ -14,6 +14,7 @@ import { putOf } from './update/edited-instance.js';
 import { etagOf, InstancesService } from './listing/instances.service.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
 import { resourcesOf } from './core/instance-resources.js';
+import { warningThrough } from '../operations/operation-warnings.js';
 
 /** Changes the configuration of an instance, or restores one of its snapshots. */
 @Controller('1.0/instances')
@@ -41,9 +42,8 @@ export class InstanceUpdateController {
       description: 'Updating instance',
       project: record.project,
       resources: resourcesOf(record),
-      // The reply has been sent, so the operation carries the warning.
       run: (running) =>
-        this.updates.update({ ...caller, warn: (text) => running.updateMetadata({ x_warning: text }) }, name, (current) => {
+        this.updates.update(warningThrough(running, caller), name, (current) => {
           // Again: of several that were accepted at the same time only one is based on what is there.
           checkIfMatch(request, etagOf(current));
           return put;
@@ -78,7 +78,7 @@ export class InstanceUpdateController {
       description: 'Restoring snapshot',
       project: record.project,
       resources: resourcesOf(record),
-      run: (_operation, signal) => this.restoring.restore(caller, record.id, { name, stateful, diskOnly }, signal),
+      run: (running, signal) => this.restoring.restore(warningThrough(running, caller), record.id, { name, stateful, diskOnly }, signal),
     });
     return accepted(operation);
   }

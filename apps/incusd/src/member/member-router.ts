@@ -7,7 +7,7 @@ import { splitSnapshotName } from '@incus/api/values/names.js';
 import { relayTcp } from '@incus/client/tcp-relay.js';
 import { findNode, findNodeById, type NodeRecord, nodesNow, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { findRemoteVolume, remoteDriverOf, type RemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
+import { findRemoteVolume, sharedDriverOf, type RemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
 import { membersOfVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -54,7 +54,7 @@ function ownerOfBucket(view: View, project: string, pool: string, [, name = '', 
 
 /** @param path From `volumes` on. */
 function remoteVolumeOf(view: View, project: string, pool: string, [, type, name]: readonly string[]): RemoteVolume | undefined {
-  if (type !== 'custom' || !name || remoteDriverOf(view, pool) === undefined) return undefined;
+  if (type !== 'custom' || !name || sharedDriverOf(view, pool) === undefined) return undefined;
   return findRemoteVolume(view, {
     pool,
     project: effectiveProject(view, project, 'storage.volumes'),

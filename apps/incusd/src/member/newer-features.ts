@@ -202,6 +202,8 @@ export const NEWER_FEATURES = {
   backupRepositories: 21,
   // Release 0.1.0 ignores the headers of these extensions. A stock client would save an empty file as its direct backup.
   backupExtensions: 21,
+  // Release 0.2.0 ignores `x_refresh_config` and the overrides of a restore, and keeps the files of a volume that has moved away.
+  wholeChanges: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

@@ -90,6 +90,13 @@ async function acceptedAs({ guard, home, other }: Cell, way: Way): Promise<strin
   if (way.name === 'rebuild') return 'k';
   if (guard.take === undefined) throw new Error('accepted');
   await other.attempt('DELETE', 'instances/c');
+  if (guard.isCheckedAtStart === true) {
+    const start = (): Promise<string> => home.attempt('PUT', 'instances/c/state', { action: 'start' });
+    expect(await start()).toMatch(guard.reason);
+    await guard.release?.(home);
+    expect(await start()).toBe('');
+    return 'd';
+  }
   const starts: string[] = [];
   for (const name of ['rival', 'c']) starts.push(await home.attempt('PUT', `instances/${name}/state`, { action: 'start' }));
   expect(starts.sort()).toEqual(['', expect.stringMatching(guard.reason)]);

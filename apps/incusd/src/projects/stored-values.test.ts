@@ -1,4 +1,4 @@
-import { statSync } from 'node:fs';
+import { renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
@@ -68,7 +68,10 @@ test('two VMs that an earlier version gave one unshared volume can be changed, a
 
 test('a new block volume cannot take the name that two VMs still have in a device', async () => {
   const project = await sharing();
-  await project.must('POST', `${VOLUMES}/disk`, { name: 'disk', project: (await world.project()).name });
+  // Earlier versions let a volume leave its users behind.
+  await sql(`UPDATE storage_volumes SET name = 'gone' WHERE name = 'disk' AND ${inProject(project)}`);
+  const custom = join(world.slice.dir, 'storage-pools', 'pool', 'custom');
+  renameSync(join(custom, `${project.name}_disk`), join(custom, `${project.name}_gone`));
   const post = { name: 'disk', content_type: 'block', config: { size: '8MiB' } };
   expect(await project.attempt('POST', VOLUMES, post)).toContain('2 instances use it');
   await project.must('POST', VOLUMES, { ...post, name: 'spare' });

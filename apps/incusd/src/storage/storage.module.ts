@@ -67,6 +67,8 @@ import { RemoteVolumesReconciler } from './custom-volumes/remote-volumes.reconci
 import { RemoteVolumeCopies } from './volume-migration/remote-volume-copies.js';
 import { MemberVolumeCopies } from './volume-migration/member-volume-copies.js';
 import { VolumeHandlers } from './custom-volumes/volume-handlers.js';
+import { MemberVolumeMoves } from './volume-migration/member-volume-moves.js';
+import { VolumeDeparture } from './volume-migration/volume-departure.js';
 
 export const storageDriversProvider = {
   provide: StorageDriversOf.token,
@@ -136,6 +138,8 @@ const dependents = [
     VolumeSourceService,
     VolumeSinkService,
     MemberVolumeCopies,
+    MemberVolumeMoves,
+    VolumeDeparture,
     RemoteVolumeCopies,
     Patches,
     VolumeExportsService,

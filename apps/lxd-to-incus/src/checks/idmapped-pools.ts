@@ -3,7 +3,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { messageOf } from '@incus/base/fault.js';
 import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { remoteDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/disks/idmapped-mounts.js';
@@ -13,6 +13,7 @@ import { fileSystemOf } from '@incus/drivers/storage/block/file-systems.js';
 import { isMountPoint } from '@incus/drivers/storage/block/mounted-places.js';
 import { specOf } from '@incus/incusd-app/storage/core/volume-names.js';
 import { type Finding, obstacle } from '@incus/db/takeover/finding.js';
+import { REMOTE_DRIVERS } from '@incus/api/storage/storage-pool.js';
 
 /**
  * An obstacle if unprivileged containers use a pool without idmapped mounts: the source shifts their files, and we do not.
@@ -62,7 +63,7 @@ function mappedVolumes(view: View, pool: string, nodeId: number): StorageVolumeR
       if (device['pool'] === pool)
         used.add(`custom/${effectiveProject(view, project, 'storage.volumes')}/${device['source']?.split('/')[0]}`);
   }
-  const isRemote = remoteDriverOf(view, pool) !== undefined;
+  const isRemote = REMOTE_DRIVERS.includes(sharedDriverOf(view, pool) ?? '');
   return listStorageVolumes(view, pool).filter(
     ({ type, project, name, contentType, config, nodeId: owner = nodeId }) =>
       (isRemote || owner === nodeId) &&

@@ -3,7 +3,7 @@ import { memoized } from '@incus/base/memoized.js';
 
 import type { DeviceContext, NetworkFacts, Subject } from './device-context.js';
 import { DEVICE_KINDS, type DeviceKind } from './device-kinds.js';
-import { optionError } from './option-checks.js';
+import { isSame, optionError } from './option-checks.js';
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import { rootDisk } from './devices.js';
 import { isFalseOrEmpty, listItems, quote } from '../values/go-text.js';
@@ -102,7 +102,9 @@ function checkSet(
     if (isExpanded && checked.has(name)) continue;
     if (byteLength(name) > 64) throw invalid('The maximum device name length is 64 characters');
     try {
-      checkDevice({ name, device: devices[name] ?? {}, own, all, ...counts }, context);
+      const device = devices[name] ?? {};
+      const mayBeOutdated = context.outdated?.[name] !== undefined && isSame(device, context.outdated[name]);
+      checkDevice({ name, device, mayBeOutdated, own, all, ...counts }, context);
     } catch (error) {
       // A profile may serve containers and VMs; each takes the devices it can have.
       if (isExpanded && isUnsupported(error)) continue;
@@ -116,15 +118,24 @@ function checkSet(
 const isUnsupported = (error: unknown): boolean =>
   error instanceof UnsupportedDevice || (error instanceof Fault && error.cause !== undefined && isUnsupported(error.cause));
 
+/** The kind of a NIC whose network is gone is unknown, so its options must be valid for one of these. */
+const KINDS_ON_NETWORKS: readonly DeviceKind[] = ['nic-bridged', 'nic-ovn', 'nic-macvlan', 'nic-sriov', 'nic-physical'];
+
 function checkDevice(subject: Omit<Subject, 'rules'>, context: DeviceContext): void {
   const { name, device } = subject;
   const isNew = context.isArriving !== true && context.existing?.[name] === undefined && subject.own[name] !== undefined;
   const nameError = isNew ? newDeviceNameError(name) : deviceNameError(name);
   if (nameError !== undefined) throw invalid(nameError);
-  const kind = kindOrFail(name, device, context);
-  const { instanceTypes, rules, check = optionError } = DEVICE_KINDS[kind];
-  if (context.instanceType !== '' && !instanceTypes.includes(context.instanceType)) throw new UnsupportedDevice();
-  const error = check({ ...subject, rules: rules(context.instanceType) }, context);
+  const errorAs = (kind: DeviceKind): string | undefined => {
+    const { rules, check = optionError } = DEVICE_KINDS[kind];
+    return check({ ...subject, rules: rules(context.instanceType) }, context);
+  };
+  const isOrphan = subject.mayBeOutdated && device.type === 'nic' && device.network && context.findNetwork(device.network) === undefined;
+  const kind = isOrphan
+    ? (KINDS_ON_NETWORKS.find((one) => errorAs(one) === undefined) ?? 'nic-bridged')
+    : kindOrFail(name, device, context);
+  if (context.instanceType !== '' && !DEVICE_KINDS[kind].instanceTypes.includes(context.instanceType)) throw new UnsupportedDevice();
+  const error = errorAs(kind);
   if (error !== undefined) throw invalid(error, { device: name });
   requireSupport(kind, device, context);
 }

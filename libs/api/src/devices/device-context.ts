@@ -39,6 +39,11 @@ export interface DeviceContext {
    * without security effect: for a slash in a name, an address that reaches nothing, and a volume without a path.
    */
   readonly isArriving?: boolean;
+  /**
+   * Devices that may name a network or an ACL that is gone, or have an address that their network no longer offers: those of a snapshot
+   * or a backup, and those that an edit leaves as they are. All other rules apply to them.
+   */
+  readonly outdated?: Readonly<DevicesMap>;
 }
 
 /** One device, with what its checks need to know about the others. */
@@ -47,6 +52,8 @@ export interface Subject {
   readonly rules: DeviceRules;
   readonly name: string;
   readonly device: Readonly<ConfigMap>;
+  /** See {@link DeviceContext.outdated}. */
+  readonly mayBeOutdated: boolean;
   /** How often each name occurs among the NICs of the set it is checked as part of, and each path among the own disks. */
   readonly nicNames: ReadonlyMap<string, number>;
   readonly diskPaths: ReadonlyMap<string, number>;

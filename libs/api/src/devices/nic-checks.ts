@@ -1,6 +1,6 @@
 import { compareAddresses, networkAddress, parseCidr, parseIp } from '../values/address.js';
 import type { ConfigMap } from '../values/config-map.js';
-import { usesOpenVSwitch } from '../networks/network-types.js';
+import { findNetworkTypeFacts, usesOpenVSwitch } from '../networks/network-types.js';
 import { isTrue, quote } from '../values/go-text.js';
 import { hostAddressError } from '../values/host-address.js';
 import { cardSelectorError, selectsCard } from './card-selectors.js';
@@ -41,7 +41,8 @@ function nicError(kind: NicKind, subject: Subject, context: DeviceContext): stri
   if (device.network) {
     const banned = DECIDED_BY_NETWORK[kind]?.find((option) => device[option]);
     if (banned !== undefined) return `Cannot use ${quote(banned)} property in conjunction with "network" property`;
-    if (context.findNetwork(device.network)?.status !== 'Created') return 'Specified network is not fully created';
+    if (!subject.mayBeOutdated && context.findNetwork(device.network)?.status !== 'Created')
+      return 'Specified network is not fully created';
   } else if (NEEDS_PARENT.has(kind) && !device.parent && !(kind === 'nic-sriov' && selectsCard(device))) {
     return 'Invalid value for device option "parent": Required value';
   } else if (kind === 'nic-ovn') {
@@ -68,7 +69,8 @@ function bridgedError(subject: Subject, context: DeviceContext): string | undefi
   const { device } = subject;
   const network = context.findNetwork(device.network || device.parent || '');
   const error =
-    network === undefined ? unmanagedError(device) : (staticAddressError(device, network, 4) ?? staticAddressError(device, network, 6));
+    (subject.mayBeOutdated ? undefined : unfitAddressError(device, network)) ??
+    (network && (staticAddressError(device, network, 4) ?? staticAddressError(device, network, 6)));
   const hostError = error ?? deadAddressError(subject, network, context);
   if (hostError !== undefined) return hostError;
   if (network !== undefined && usesOpenVSwitch(network.config)) {
@@ -81,7 +83,7 @@ function bridgedError(subject: Subject, context: DeviceContext): string | undefi
   }
   const isFiltered = isTrue(device['security.ipv4_filtering']) || isTrue(device['security.ipv6_filtering']);
   if (isFiltered && (device.vlan || device['vlan.tagged'])) return 'IP filtering cannot be used with VLAN filtering';
-  const acls = device['security.acls'] ? context.aclsError?.(device['security.acls'], network) : undefined;
+  const acls = aclsError(subject, network, context);
   if (acls !== undefined) return acls;
   const twice = (device['vlan.tagged'] ?? '').split(',').find((id) => id.trim() !== '' && id.trim() === device.vlan);
   if (twice === undefined) return undefined;
@@ -101,17 +103,18 @@ function ovnError(subject: Subject, context: DeviceContext): string | undefined 
     if (address === undefined) continue;
     if (family === 6 && !device['ipv4.address']) return 'Cannot specify "ipv6.address" when "ipv4.address" is not set';
     const gateway = parseCidr(network.config[key] ?? '');
-    const isInside =
-      gateway !== undefined &&
-      compareAddresses(networkAddress({ address, prefixLength: gateway.prefixLength }), networkAddress(gateway)) === 0;
-    if (!isInside) return `Device IP address ${quote(device[key] ?? '')} not within network ${quote(network.name)} subnet`;
-    if (compareAddresses(address, gateway.address) === 0)
+    const outside = subject.mayBeOutdated ? undefined : outsideError(device, network, family);
+    if (outside !== undefined) return outside;
+    if (gateway !== undefined && compareAddresses(address, gateway.address) === 0)
       return `IP address ${quote(device[key] ?? '')} is assigned to parent managed network device ${quote(device.parent ?? '')}`;
   }
   if ((device['ipv4.address'] === 'none') !== (device['ipv6.address'] === 'none'))
     return "OVN doesn't support disabling IP allocation on only one protocol";
-  return device['security.acls'] ? context.aclsError?.(device['security.acls'], network) : undefined;
+  return aclsError(subject, network, context);
 }
+
+const aclsError = ({ device, mayBeOutdated }: Subject, network: NetworkFacts | undefined, context: DeviceContext): string | undefined =>
+  device['security.acls'] && !mayBeOutdated ? context.aclsError?.(device['security.acls'], network) : undefined;
 
 /** The address of a NIC, which has a prefix length if it is set inside an application container. */
 export const withoutPrefix = (address: string): string => address.split('/', 1)[0] ?? '';
@@ -164,11 +167,11 @@ function unmanagedError(device: Readonly<ConfigMap>): string | undefined {
 
 /** An address that no host can have. An existing address, or one from a profile, is checked where it is set. */
 function deadAddressError(
-  { name, device, own }: Subject,
+  { name, device, own, mayBeOutdated }: Subject,
   network: NetworkFacts | undefined,
   { existing, isArriving }: DeviceContext,
 ): string | undefined {
-  if (own[name] === undefined || isArriving === true) return undefined;
+  if (own[name] === undefined || isArriving === true || mayBeOutdated) return undefined;
   for (const key of ['ipv4.address', 'ipv6.address']) {
     const text = device[key] ?? '';
     const address = text === existing?.[name]?.[key] ? undefined : parseIp(withoutPrefix(text));
@@ -178,8 +181,31 @@ function deadAddressError(
   return undefined;
 }
 
+/**
+ * For a NIC on a bridge or an OVN network: an address that was valid once stops being so when its network changes.
+ * @param network Undefined for an unmanaged bridge.
+ */
+export function unfitAddressError(device: Readonly<ConfigMap>, network: NetworkFacts | undefined): string | undefined {
+  if (network === undefined) return unmanagedError(device);
+  const errorOf = findNetworkTypeFacts(network.type)?.nicType === 'ovn' ? outsideError : unservedError;
+  return errorOf(device, network, 4) ?? errorOf(device, network, 6);
+}
+
+function outsideError(device: Readonly<ConfigMap>, network: NetworkFacts, family: 4 | 6): string | undefined {
+  const key = `ipv${family}.address`;
+  const [address, gateway] = [parseIp(withoutPrefix(device[key] ?? '')), parseCidr(network.config[key] ?? '')];
+  if (address === undefined) return undefined;
+  const isInside =
+    gateway !== undefined &&
+    compareAddresses(networkAddress({ address, prefixLength: gateway.prefixLength }), networkAddress(gateway)) === 0;
+  return isInside ? undefined : notWithin(device[key] ?? '', network);
+}
+
+const notWithin = (address: string, { name }: NetworkFacts): string =>
+  `Device IP address ${quote(address)} not within network ${quote(name)} subnet`;
+
 /** A fixed address must be one the network's DHCP can give out, unless it only serves to filter others. One in CIDR form needs no DHCP. */
-function staticAddressError(device: Readonly<ConfigMap>, network: NetworkFacts, family: 4 | 6): string | undefined {
+function unservedError(device: Readonly<ConfigMap>, network: NetworkFacts, family: 4 | 6): string | undefined {
   const key = `ipv${family}.address`;
   const address = device[key];
   if (!address) return undefined;
@@ -192,15 +218,16 @@ function staticAddressError(device: Readonly<ConfigMap>, network: NetworkFacts, 
       ? `Cannot specify "ipv4.address" when DHCP is disabled (unless using security.ipv4_filtering) on network ${quote(network.name)}`
       : `Cannot specify "ipv6.address" when DHCP or "ipv6.dhcp.stateful" are disabled (unless using security.ipv6_filtering) on network ${quote(network.name)}`;
   }
-  const ip = parseIp(withoutPrefix(address));
-  const isInside =
-    ip !== undefined &&
-    gateway !== undefined &&
-    compareAddresses(networkAddress({ address: ip, prefixLength: gateway.prefixLength }), networkAddress(gateway)) === 0;
-  if (hasDhcp && address !== 'none' && !isInside) {
-    return `Device IP address ${quote(address)} not within network ${quote(network.name)} subnet`;
-  }
-  if (address === 'none' && !isFiltered) return `Cannot have ${key} as none unless using security.ipv${family}_filtering`;
+  if (!hasDhcp || address === 'none') return undefined;
+  return parseIp(withoutPrefix(address)) === undefined ? notWithin(address, network) : outsideError(device, network, family);
+}
+
+function staticAddressError(device: Readonly<ConfigMap>, network: NetworkFacts, family: 4 | 6): string | undefined {
+  const key = `ipv${family}.address`;
+  const address = device[key] ?? '';
+  if (address === 'none' && !isTrue(device[`security.ipv${family}_filtering`]))
+    return `Cannot have ${key} as none unless using security.ipv${family}_filtering`;
+  const [ip, gateway] = [parseIp(withoutPrefix(address)), parseCidr(network.config[key] ?? '')];
   if (ip === undefined || gateway === undefined || compareAddresses(ip, gateway.address) !== 0) return undefined;
   return `IP address ${quote(address)} is assigned to parent managed network device ${quote(device.parent ?? network.name)}`;
 }

@@ -1,4 +1,4 @@
-import { type Shape, configMap, flag, patch, struct, text } from '../values/go-json.schema.js';
+import { type Shape, configMap, devicesMap, flag, patch, struct, text } from '../values/go-json.schema.js';
 import type {
   BackupRepositoriesPost,
   BackupRepositoryPut,
@@ -13,5 +13,10 @@ export const BackupRepositoriesPostSchema = struct<BackupRepositoriesPost>({ ...
 export const BackupRepositoryPutSchema = struct<BackupRepositoryPut>(putFields);
 export const BackupRepositoryPatchSchema = patch<BackupRepositoryPut>(putFields);
 export const RepositoryBackupsPostSchema = struct<RepositoryBackupsPost>({ type: text, name: text, pool: text, full: flag });
-export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestorePost>({ name: text, pool: text });
+export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestorePost>({
+  name: text,
+  pool: text,
+  config: configMap,
+  devices: devicesMap,
+});
 export const BackupRepositoryVerifyPostSchema = struct<BackupRepositoryVerifyPost>({ restore: flag, name: text, repair: flag });

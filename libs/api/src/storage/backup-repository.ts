@@ -1,6 +1,6 @@
 /** `/1.0/x-backup-repositories`: restic repositories and the backups in them. Incus does not have these routes. */
 
-import type { ConfigMap } from '../values/config-map.js';
+import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 
 /** `PUT` and `PATCH /1.0/x-backup-repositories/{name}`. */
 export interface BackupRepositoryPut {
@@ -82,6 +82,9 @@ export interface RepositoryBackupRestorePost {
   /** Empty: as in the backup. */
   name: string;
   pool: string;
+  /** Keys and device options that replace those of the instance in the backup. An empty value removes one. */
+  config?: ConfigMap;
+  devices?: DevicesMap;
 }
 
 /** In the metadata of the operations. */

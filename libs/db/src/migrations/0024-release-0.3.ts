@@ -1,4 +1,11 @@
 import type { Migration } from './migrate.js';
 
-/** Changes no table. Once it is applied, every member runs release 0.3.0. */
-export const migration: Migration = { version: 24, sql: '' };
+/** Once it is applied, every member runs release 0.3.0. The indexes find the users of a custom volume: `admission/disk-volumes.ts`. */
+export const migration: Migration = {
+  version: 24,
+  sql: `
+  CREATE INDEX instances_devices_config_source_idx ON instances_devices_config (value) WHERE key = 'source';
+  CREATE INDEX profiles_devices_config_source_idx ON profiles_devices_config (value) WHERE key = 'source';
+  CREATE INDEX instances_snapshots_devices_config_source_idx ON instances_snapshots_devices_config (value) WHERE key = 'source';
+  `,
+};

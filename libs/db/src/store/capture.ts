@@ -45,12 +45,24 @@ export function capturedTables(connection: Connection): string[] {
 
 /** The changes of the running transaction in the order they were made; forgets them. */
 export function takeCaptured(connection: Connection): CapturedChange[] {
-  const rows = connection.all<{ tbl: string; before: string | null; after: string | null }>(
-    'SELECT tbl, before, after FROM temp.captured ORDER BY seq',
-  );
+  const rows = connection.all<CapturedRow>('SELECT tbl, before, after FROM temp.captured ORDER BY seq');
   if (rows.length > 0) forgetCaptured(connection);
-  return rows.map((row) => ({ table: row.tbl, before: parseRow(row.before), after: parseRow(row.after) }));
+  return rows.map(changeOf);
 }
+
+/** The changes that the running transaction has made to some tables so far. */
+export const peekCaptured = (connection: Connection, tables: readonly string[]): CapturedChange[] =>
+  connection
+    .all<CapturedRow>(`SELECT tbl, before, after FROM temp.captured WHERE tbl IN (${tables.map(() => '?').join()}) ORDER BY seq`, ...tables)
+    .map(changeOf);
+
+interface CapturedRow {
+  readonly tbl: string;
+  readonly before: string | null;
+  readonly after: string | null;
+}
+
+const changeOf = (row: CapturedRow): CapturedChange => ({ table: row.tbl, before: parseRow(row.before), after: parseRow(row.after) });
 
 /** For changes that are known already. */
 export const forgetCaptured = (connection: Connection): void => void connection.run('DELETE FROM temp.captured');

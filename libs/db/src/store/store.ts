@@ -13,12 +13,13 @@ import { STORE_RULES, type StoreRules } from './rules.js';
 import { SchemaFollower } from './schema-follower.js';
 import { declaresNewer, mayAllowStep, memberName, reachServedSchema, takeDeclaredSteps, type UpgradedStore } from './schema-upgrade.js';
 import { StaleReads } from './stale-reads.js';
-import type { Commit, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
+import type { Commit, CommitCheck, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
 import { Subscribers } from './subscribers.js';
 import { Transactions } from './transactions.js';
 import { Turns } from './turns.js';
 import { viewOf } from './views.js';
 import { encodeCommand } from './write-set.js';
+import { peekCaptured } from './capture.js';
 
 export type { AnnouncedEvent, Commit, CommittedEvent, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
 
@@ -38,6 +39,8 @@ export interface StoreOptions {
   readonly onWaiting?: (members: readonly string[]) => void;
   /** Called when background work fails. */
   readonly onBackground?: (error: unknown) => void;
+  /** Every transaction has to pass it, except the SQL of operators. */
+  readonly check?: CommitCheck;
   /** For the simulation, which puts wrong ones in their place. */
   readonly rules?: StoreRules;
 }
@@ -347,8 +350,20 @@ export class Store implements LogSink {
    * taken effect, `invalid` when it changes too much at once.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T> {
+    const { check } = this.options;
+    if (check === undefined) return this.uncheckedTransaction(work);
+    return this.uncheckedTransaction(async (tx) => {
+      const result = await work(tx);
+      const { reader, writer, tracer } = this.replica;
+      const changes = tracer.untraced(() => peekCaptured(writer, check.tables));
+      if (changes.length > 0) check.run(viewOf(reader, tx.revision), tx, changes);
+      return result;
+    });
+  }
+
+  private uncheckedTransaction<T>(work: (tx: Tx) => Promise<T>): Promise<T> {
     if (this.isClosed) return Promise.reject(closedFault());
-    if (this.exchange !== undefined) return this.exchange.then(() => this.transaction(work));
+    if (this.exchange !== undefined) return this.exchange.then(() => this.uncheckedTransaction(work));
     const running = this.transactions.run(work);
     this.running.add(running);
     const ended = (): void => void this.running.delete(running);
@@ -377,7 +392,7 @@ export class Store implements LogSink {
 
   /** For the operators' SQL shell only: statements run as given, inside one transaction. */
   adminSql<T>(work: (connection: Connection) => T): Promise<T> {
-    return this.transaction(async () => {
+    return this.uncheckedTransaction(async () => {
       const { writer, tracer } = this.replica;
       tracer.distrustRows();
       const before = shapeOf(writer);

@@ -58,3 +58,14 @@ export interface LocalRead<T> {
   /** Milliseconds since it was last certain that nothing was missing. */
   readonly ageMs: number;
 }
+
+/** A rule about the whole database. It runs inside every transaction that has changed one of its tables, after the work. */
+export interface CommitCheck {
+  readonly tables: readonly string[];
+  /**
+   * @param before The state without the transaction. Certification does not repeat its reads: it compares `changes` and the reads of
+   * `after`, so a check must read from `after` everything that other transactions could have added.
+   * @throws Fault, which rolls the transaction back
+   */
+  run(before: View, after: View, changes: readonly CapturedChange[]): void;
+}

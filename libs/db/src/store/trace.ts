@@ -61,6 +61,17 @@ export class Tracer {
     if (this.trace !== undefined) this.trace.isInRows = false;
   }
 
+  /** Runs a read that other members must not repeat, such as one of this connection's TEMP tables. */
+  untraced<T>(read: () => T): T {
+    const { trace } = this;
+    this.trace = undefined;
+    try {
+      return read();
+    } finally {
+      this.trace = trace;
+    }
+  }
+
   end(): Trace {
     const { statements = [], unrepeatable, isInRows = false } = this.trace ?? {};
     this.trace = undefined;

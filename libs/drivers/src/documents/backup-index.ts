@@ -24,6 +24,19 @@ export interface BackupConfig {
   readonly volume_snapshots: readonly StorageVolumeSnapshot[];
   /** Only in an index. */
   readonly dependent_volumes?: readonly DependentBackupConfig[];
+  /** Only in an index. Stock Incus ignores it. */
+  readonly x_references?: readonly BackupReference[];
+}
+
+/** The ID of an object that the instance or one of its snapshots names. It leads to the object after a rename. */
+export interface BackupReference {
+  /** The database that has this ID. */
+  readonly cluster: string;
+  /** `volume`, `network`, `acl` or `profile`. */
+  readonly type: string;
+  /** Of a volume: POOL/VOLUME. */
+  readonly name: string;
+  readonly id: string;
 }
 
 export type DependentBackupConfig = { readonly pool: StoragePool } & VolumeBackupConfig;
@@ -84,7 +97,7 @@ function presented(config: BackupConfig | VolumeBackupConfig): Partial<BackupCon
     const { volume, volume_snapshots } = config;
     return { volume, ...(volume_snapshots.length === 0 ? {} : { volume_snapshots }) };
   }
-  const { container, snapshots, pool, profiles, volume, volume_snapshots, dependent_volumes = [] } = config;
+  const { container, snapshots, pool, profiles, volume, volume_snapshots, dependent_volumes = [], x_references = [] } = config;
   return {
     container,
     ...(snapshots.length === 0 ? {} : { snapshots }),
@@ -93,6 +106,7 @@ function presented(config: BackupConfig | VolumeBackupConfig): Partial<BackupCon
     volume,
     ...(volume_snapshots.length === 0 ? {} : { volume_snapshots }),
     ...(dependent_volumes.length === 0 ? {} : { dependent_volumes }),
+    ...(x_references.length === 0 ? {} : { x_references }),
   };
 }
 
@@ -163,6 +177,8 @@ export interface ReadConfig {
   readonly pool: BackedUpPool | undefined;
   /** Undefined: none. */
   readonly dependents?: readonly ReadDependent[];
+  /** Undefined: none. */
+  readonly references?: readonly BackupReference[];
 }
 
 /** A dependent volume in the backup of its instance. */
@@ -263,6 +279,7 @@ const CONFIG = z.object({
   volume_snapshots: list(VOLUME),
   pool: POOL.nullish(),
   dependent_volumes: list(z.object({ pool: POOL, volume: VOLUME, volume_snapshots: list(VOLUME) })),
+  x_references: list(z.object({ cluster: text, type: text, name: text, id: text })),
 });
 const INDEX = z.object({
   name: text,
@@ -298,6 +315,7 @@ function readConfig(config: z.infer<typeof CONFIG>): ReadConfig | undefined {
     volumeSnapshots: new Map(volume_snapshots.map((snapshot) => [snapshot.name, volumeParts(snapshot)])),
     pool: pool ?? undefined,
     ...(dependents.length === 0 ? {} : { dependents }),
+    ...(config.x_references.length === 0 ? {} : { references: config.x_references }),
   };
 }
 

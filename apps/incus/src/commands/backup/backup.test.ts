@@ -166,6 +166,16 @@ test('restore takes the latest backup, the one that list shows at a time, or an 
   ]);
 });
 
+test('restore sends changed keys and devices only to a server that applies them', async () => {
+  const line = 'restore offsite web -c limits.cpu=1 -d eth0,ipv4.address=10.0.0.9';
+  await expect(backup(line)).rejects.toThrow('x_backup_restore_overrides');
+  extensions.push('x_backup_restore_overrides');
+  await backup(line);
+  expect(writes.map(([, body]) => body)).toEqual([
+    { name: '', pool: '', config: { 'limits.cpu': '1' }, devices: { eth0: { 'ipv4.address': '10.0.0.9' } } },
+  ]);
+});
+
 test('pull saves a file by its name and a directory as an archive; a broken download changes nothing', async () => {
   const target = join(directory, 'pulled');
   mkdirSync(target);

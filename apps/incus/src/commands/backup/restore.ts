@@ -1,7 +1,7 @@
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
-import { textFlag } from '../../cli/flags.js';
+import { listFlag, textFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
 import { localDate } from '../../output/dates.js';
 import { Progress } from '../../output/progress.js';
@@ -10,6 +10,8 @@ import { locate } from '../objects/kind.js';
 import { checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.js';
 import { REPOSITORY } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag } from './subject.js';
+import { parseDeviceOverrides, parseKeyValues } from '../../input/key-values.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 
 export const restore = command({
   name: 'restore',
@@ -24,12 +26,17 @@ ${CHOICE_HELP}`,
 incus backup restore offsite web web-again --at "2026-12-01 13:00"
     Restore an earlier state beside the instance
 
+incus backup restore offsite web -d eth0,ipv4.address=10.0.0.9
+    Restore web with a different address
+
 incus backup restore offsite --volume default/data data-again
     Restore a custom volume under a new name`,
   flags: {
     ...CHOICE_FLAGS,
     volume: volumeFlag,
     storage: textFlag('Storage pool to restore to', { short: 's' }),
+    config: listFlag('Config key/value to apply to the restored instance', 'c'),
+    device: listFlag('New key/value to apply to a specific device', 'd'),
     target: textFlag('Cluster member to restore to'),
     'target-project': textFlag('Project to restore to'),
   },
@@ -42,6 +49,11 @@ incus backup restore offsite --volume default/data data-again
     const backup = await chooseBackup(repository, subject, flags);
     const client = repository.client.useProject(flags['target-project'] || repository.client.project).useTarget(flags.target);
     const body: RepositoryBackupRestorePost = { name: args[isVolume ? 1 : 2] ?? '', pool: flags.storage };
+    if (flags.config ?? flags.device) {
+      await client.requireExtension('x_backup_restore_overrides');
+      body.config = Object.assign({}, ...(flags.config ?? []).map((entry) => parseKeyValues([entry]))) as ConfigMap;
+      body.devices = Object.fromEntries(parseDeviceOverrides(flags.device ?? []));
+    }
     const url = repository.url + path`/backups/${backup.id}/restore`;
     await runOperation(client, Progress.timed(cli.quiet, 'Restoring'), { method: 'POST', url, body });
     const restored = subjectText({ type: subject.type, name: body.name || backup.name, pool: body.pool || backup.pool });

@@ -130,10 +130,9 @@ async function transfer(cli: Cli, args: readonly string[], flags: Flags, isMove:
   const source = await sourceOf(cli, args[0]!, flags);
   const target = await targetOf(cli, args[1]!, flags);
   const progress = Progress.timed(cli.quiet, `${isMove ? 'Moving' : 'Copying'} the storage volume`);
-  const withinServer = sameConnection(source.client, target.client) && source.client.target === target.client.target;
   try {
-    if (isMove && withinServer) await moveOnServer(source, target, flags, progress);
-    else {
+    if (!(isMove && (await moveOnServer(source, target, flags, progress)))) {
+      if (isMove) requireUnused(source);
       await copyVolume(source, target, flags, progress);
       if (isMove) await removeSource(source);
     }
@@ -143,10 +142,30 @@ async function transfer(cli: Cli, args: readonly string[], flags: Flags, isMove:
   new Progress(cli.quiet).done(`Storage volume ${isMove ? 'moved' : 'copied'} successfully!`);
 }
 
-async function moveOnServer(source: Source, target: Target, flags: Flags, progress: Progress): Promise<void> {
+/** Without `--destination-target` the volume stays on its member. @returns False if the server cannot make this move in one operation. */
+async function moveOnServer(source: Source, target: Target, flags: Flags, progress: Progress): Promise<boolean> {
+  if (!sameConnection(source.client, target.client)) return false;
   const project = flags['target-project'];
+  const url = volumeUrlOf(source.pool, 'custom', source.name);
   const body = { name: target.name, pool: target.pool, ...(project === '' ? {} : { project }) };
-  await runOperation(target.client, progress, { method: 'POST', url: volumeUrlOf(source.pool, 'custom', source.name), body });
+  const { location } = source.volume;
+  if (target.client.target === '' || target.client.target === location) {
+    await runOperation(source.client, progress, { method: 'POST', url, body });
+    return true;
+  }
+  if (!(await target.client.hasExtension('x_volume_moves'))) return false;
+  await runOperation(target.client, progress, {
+    method: 'POST',
+    url,
+    body: { ...body, migration: true, source: { location: location || 'none' } },
+  });
+  return true;
+}
+
+/** The source could not be deleted after its copy. */
+function requireUnused({ volume }: Source): void {
+  const [user] = volume.used_by ?? [];
+  if (user !== undefined) throw new Error(`Volume ${quoted(volume.name)} cannot be moved: it is still in use by ${user}. Detach it first`);
 }
 
 async function removeSource(source: Source): Promise<void> {

@@ -7,12 +7,12 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import {
-  customVolumeUsers,
   deleteStorageVolume,
   insertStorageVolume,
   type StorageVolumeRecord,
   updateStorageVolume,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
 import type { View } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

@@ -16,6 +16,7 @@ import { StoreOf } from '../../store.port.js';
 import type { UsablePool } from '../../storage/core/usable-pool.js';
 import { labelsOf } from '../core/backup-labels.js';
 import { findSubject, seriesOf, shownName, type Subject } from '../core/subjects.js';
+import { describeReferences } from '../../instances/exports/export-references.js';
 
 export interface Description {
   readonly subject: Subject;
@@ -61,7 +62,8 @@ export class SubjectDescriptions {
       const config = describeForBackup(view, { record, rendered: this.instances.render(record), volume, withSnapshots: false, memberId });
       // Their content is in backups of their own. A restore recognizes them by this.
       const dependents = dependentsOf(view, record).map((one) => describeDependent(view, memberId, one.volume, false));
-      const index = backupIndexYaml({ ...common, type: record.type, config: { ...config, dependent_volumes: dependents } });
+      const indexed = { ...config, dependent_volumes: dependents, x_references: describeReferences(view, this.store.cluster, record, []) };
+      const index = backupIndexYaml({ ...common, type: record.type, config: indexed });
       return { subject, volume: getStorageVolume(view, volume), pool, labels, index };
     });
   }

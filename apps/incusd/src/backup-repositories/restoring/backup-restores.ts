@@ -19,6 +19,7 @@ import { StoreOf } from '../../store.port.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import { type Progress, progressOf } from '../core/work-order.js';
 import { withRestoredDependents } from './restored-dependents.js';
+import { warningThrough } from '../../operations/operation-warnings.js';
 
 export interface RestoreWork {
   readonly progress: Progress;
@@ -41,6 +42,8 @@ export class BackupRestores {
     const { project } = caller;
     const { type, ...original } = found.backup;
     if (type === 'server') throw invalid('This is a backup of the control plane. See "All servers lost" in the manual');
+    if (type === 'custom' && Object.keys({ ...post.config, ...post.devices }).length > 0)
+      throw invalid('Keys and devices can be changed only when an instance is restored');
     const name = post.name || original.name;
     if (type !== 'custom') demandInProject(caller, 'can_create_instances', project);
     else
@@ -53,9 +56,11 @@ export class BackupRestores {
       resources: type === 'custom' ? { storage_volumes: [volume] } : { instances: [link(project, 'instances', name)] },
       cancellable: true,
       run: (operation, signal) =>
-        this.restore(caller, found, post, { progress: progressOf(operation), signal }).catch((error: unknown) => {
-          throw faultFrom(`Failed to restore backup ${original.id.slice(0, 8)}`, error);
-        }),
+        this.restore(warningThrough(operation, caller), found, post, { progress: progressOf(operation), signal }).catch(
+          (error: unknown) => {
+            throw faultFrom(`Failed to restore backup ${original.id.slice(0, 8)}`, error);
+          },
+        ),
     });
   }
 
@@ -87,7 +92,9 @@ export class BackupRestores {
     }
     if (config === undefined) throw invalid('The backup has no description');
     const target = { project: caller.project, name: post.name || index.name, nodeId: this.thisMember.id };
+    const [keys, devices] = [post.config ?? {}, post.devices ?? {}];
+    const options = { ...post, overrides: Object.keys({ ...keys, ...devices }).length > 0 ? { config: keys, devices } : undefined };
     const described = this.store.readNow((view) => withRestoredDependents(view, adapt({ ...index, config }), target));
-    await this.instances.createFrom(caller, described, post, fillOf(backup.type === 'virtual-machine'), signal);
+    await this.instances.createFrom(caller, described, options, fillOf(backup.type === 'virtual-machine'), signal);
   }
 }

@@ -2,7 +2,7 @@ import { notFound } from '@incus/base/fault.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';

@@ -14,7 +14,7 @@ import { rawRules, rulesError } from '@incus/drivers/host/kernel/apparmor.js';
 import { canCheckRawConfig } from '@incus/drivers/instance/capabilities/raw-config.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { initialVariables } from '@incus/drivers/instance/uefi/initial-variables.js';
-import { networkTypeOf } from '@incus/db/repositories/networks/networks.repository.js';
+import { networkFacts } from '../../networks/nics/network-facts.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { requireReplicationKnown } from '@incus/db/repositories/admission/replication-rules.js';
 import { namedAcls } from '../../networks/rules/named-acls.js';
@@ -61,6 +61,8 @@ export interface Known {
   readonly devices?: DevicesMap;
   /** The devices that the object has now. Their options are not validated again, and their external routes do not count as taken. */
   readonly held?: DevicesMap;
+  /** See {@link DeviceContext.outdated}. */
+  readonly outdated?: DevicesMap;
   /** The devices are unchanged, so they are not validated. */
   readonly hasSameDevices?: boolean;
   /**
@@ -108,6 +110,13 @@ export class ConfigChecks {
     this.devices(type, given, project, known);
   }
 
+  /** For a snapshot that arrives with its instance. Its restore checks it against the networks and volumes of that time. @throws Fault */
+  snapshot(type: InstanceType, given: Layers, project: string): void {
+    checkConfig(type, given, { isArriving: true });
+    const { own, expanded } = given;
+    validateDevices(own.devices, expanded.devices, { ...this.context(type, project), outdated: expanded.devices, isArriving: true });
+  }
+
   /** Like {@link instance}, but the error begins with "Invalid config" or "Invalid devices", as in Incus for an edit. @throws Fault */
   change(type: InstanceType, given: Layers, project: string, known: Known): void {
     withErrorPrefix('Invalid config', () => checkConfig(type, given, known));
@@ -116,9 +125,10 @@ export class ConfigChecks {
   }
 
   private devices(type: InstanceType, given: Layers, project: string, known: Known): void {
-    const { devices: existing = {}, held = {}, hasSameDevices, isArriving = false } = known;
+    const { devices: existing = {}, held = {}, outdated = {}, hasSameDevices, isArriving = false } = known;
     if (hasSameDevices === true) return;
-    validateDevices(given.own.devices, given.expanded.devices, { ...this.context(type, project), existing, stored: held, isArriving });
+    const context = { ...this.context(type, project), existing, stored: held, outdated, isArriving };
+    validateDevices(given.own.devices, given.expanded.devices, context);
     this.requireOvnBusKnown(project, given.expanded.devices, existing);
     const request = { project, instance: { name: given.name, type }, devices: given.expanded.devices, existing, held, isArriving };
     this.store.readNow((view) => validateByType(view, request));
@@ -179,20 +189,8 @@ export class ConfigChecks {
     }
   }
 
-  /** Looks in the networks that the project uses, then in the default project, which has the bridges. */
   private network(project: string, name: string): NetworkFacts | undefined {
-    const row = this.store.readNow((view) =>
-      view.get<{ name: string; type: number; state: number; config: string }>(
-        `SELECT n.name, n.type, n.state, (SELECT json_group_object(key, value) FROM networks_config WHERE network_id = n.id) AS config
-         FROM networks n JOIN projects p ON p.id = n.project_id WHERE p.name IN (?, 'default') AND n.name = ?
-         ORDER BY p.name = 'default' LIMIT 1`,
-        effectiveProject(view, project, 'networks'),
-        name,
-      ),
-    );
-    if (row === undefined) return undefined;
-    const status = ['Pending', 'Created', 'Errored'][row.state] ?? 'Unknown';
-    return { name: row.name, type: networkTypeOf(row.type), status, config: JSON.parse(row.config) as ConfigMap };
+    return this.store.readNow((view) => networkFacts(view, project, name));
   }
 }
 

@@ -23,6 +23,8 @@ export interface Origin {
   readonly knownDevices?: DevicesMap;
   /** It comes from a backup, a pool or a different server: see `Known.isArriving`. */
   readonly isArriving?: boolean;
+  /** It comes from a snapshot, an export or a backup. Its devices may name what is gone: see `outdatedDevices`. */
+  readonly isRestore?: boolean;
   /** Volatile keys that the daemon chose. Default: those of `before`. */
   readonly trusted?: ConfigMap;
   /** How many snapshots arrive with it. */
@@ -47,15 +49,15 @@ export interface Origin {
  * @throws Fault
  */
 export function admit(view: View, checks: Checks, after: JudgedInstance, origin: Origin = {}): void {
-  const { before, together } = origin;
+  const { before, together, isRestore = false } = origin;
   if (together === undefined) {
     refuseVolatile(getProject(view, after.project), after, origin.trusted ?? before?.config ?? {});
     requireInstanceAllowed(view, { before, after });
     requireSnapshotsAllowed(view, after.project, origin.snapshots ?? 0);
   }
   validate(checks, after, origin);
-  if (together === undefined) requireVolumes(view, [{ before, after }], origin.volumes);
-  admitDevices(view, { before, after, together, isElsewhere: origin.isElsewhere === true, isEdit: origin.isEdit === true });
+  if (together === undefined) requireVolumes(view, [{ before, after, isRestore }], origin.volumes);
+  admitDevices(view, { before, after, together, isRestore, isElsewhere: origin.isElsewhere === true, isEdit: origin.isEdit === true });
 }
 
 function validate(checks: Checks, after: JudgedInstance, origin: Origin): void {
@@ -65,6 +67,7 @@ function validate(checks: Checks, after: JudgedInstance, origin: Origin): void {
     config: origin.stored ?? before?.expandedConfig ?? {},
     devices: origin.knownDevices ?? before?.expandedDevices ?? {},
     held: before?.expandedDevices ?? {},
+    outdated: origin.isRestore === true ? after.expandedDevices : before?.project === after.project ? before.expandedDevices : {},
     isArriving: origin.isArriving === true,
     hasSameDevices: before?.project === after.project && isDeepStrictEqual(before.expandedDevices, after.expandedDevices),
   };

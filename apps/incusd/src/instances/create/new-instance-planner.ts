@@ -12,12 +12,13 @@ import { ConfigChecks } from '../admission/config-checks.js';
 import { admit, layered, type Origin } from '../admission/instance-admission.js';
 import { idmapJson } from '../id-maps/id-map-json.js';
 import { instanceKey } from '../../access/qualified-names.js';
-import { missingVolatile } from '../devices/device-rules.js';
+import { missingVolatile, outdatedDevices } from '../devices/device-rules.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { requireNewPlacement } from '../core/placement-rules.js';
 import { randomMac } from '../devices/nic/random-mac.js';
-import type { DeviceOwner } from '../devices/device-type.js';
+import type { DeviceOwner, OutdatedDevice } from '../devices/device-type.js';
 import { IdMaps } from '../id-maps/id-maps.js';
+import { namesVolume } from '@incus/db/repositories/admission/disk-volumes.js';
 
 /** Everything about a new instance, decided before any work begins. */
 export interface NewInstancePlan {
@@ -53,12 +54,15 @@ export class NewInstancePlanner {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @throws Fault if the configuration is invalid, or the project does not allow it */
-  admit(view: View, draft: Draft, origin?: Origin): void {
-    const { project, name, type, expanded } = draft;
-    admit(view, this.checks, { project: project.name, name, type, nodeId: this.thisMember.id, ...layered(draft, expanded) }, origin);
+  /** @returns The devices of a restore that need a change. @throws Fault if the configuration is invalid, or the project does not allow it */
+  admit(view: View, draft: Draft, origin?: Origin): OutdatedDevice[] {
+    const { project, name, type, expanded, isRestore = false } = draft;
+    const judged = { project: project.name, name, type, nodeId: this.thisMember.id, ...layered(draft, expanded) };
+    admit(view, this.checks, judged, { ...origin, isRestore });
     if (origin?.before === undefined)
       requireNewPlacement(view, { project: project.name, name, expandedConfig: expanded.config }, this.thisMember.id);
+    const arrives = (name: string): boolean => origin?.volumes?.some((one) => namesVolume(expanded.devices[name] ?? {}, one)) === true;
+    return isRestore ? outdatedDevices(view, judged).filter((device) => !arrives(device.name)) : [];
   }
 
   /**

@@ -3,8 +3,12 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { AdmissionRequest, InstanceActivity, OptionsByKind, ValidationRequest } from './device-type.js';
+import type { AdmissionRequest, InstanceActivity, OptionsByKind, OutdatedDevice, ValidationRequest } from './device-type.js';
 import { DEVICE_TYPES, typesFor } from './registry.js';
+import { faultFrom } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
+import type { Caller } from '../../access/caller.js';
 
 /** The kinds that this daemon can attach. `none` only hides a device of a profile, so it needs no type. */
 export const supportedKinds = (instanceType: InstanceType): ReadonlySet<DeviceKind> =>
@@ -23,8 +27,19 @@ export function admitDevices(view: View, request: AdmissionRequest): void {
   for (const type of typesFor('admit')) type.admit?.(view, request);
 }
 
-/** @throws Fault if a different instance uses something that a device needs exclusively */
+export const outdatedDevices = (view: View, instance: JudgedInstance): OutdatedDevice[] =>
+  typesFor('outdated').flatMap((type) => type.outdated?.(view, instance) ?? []);
+
+/** Tells the client of a restore which devices it has to correct. */
+export function reportOutdated({ warn }: Pick<Caller, 'warn'>, instance: string, devices: readonly OutdatedDevice[]): void {
+  const lines = devices.map(({ name, reason }) => `Check device ${quote(name)} of instance ${quote(instance)}: ${reason.message}`);
+  if (lines.length > 0) warn?.(lines.join('\n'));
+}
+
+/** @throws Fault if a device is outdated, or a different instance uses something that it needs exclusively */
 export function checkDevicesAtStart(view: View, instance: InstanceRecord, activity: InstanceActivity): void {
+  const outdated = outdatedDevices(view, instance).find(({ blocksStart }) => blocksStart);
+  if (outdated !== undefined) throw faultFrom(`Failed start validation for device ${quote(outdated.name)}`, outdated.reason);
   for (const type of typesFor('checkStart')) type.checkStart?.(view, instance, activity);
 }
 

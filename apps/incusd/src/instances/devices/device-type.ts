@@ -26,6 +26,8 @@ export interface DeviceType {
   validate?(view: View, request: ValidationRequest): void;
   /** Checks against the host and other instances, after the project's restrictions and limits have passed. @throws Fault */
   admit?(view: View, request: AdmissionRequest): void;
+  /** The devices that name something that is gone or has changed. A restore accepts and reports them. */
+  outdated?(view: View, instance: JudgedInstance): OutdatedDevice[];
   /** Refuses a start while a different instance uses something that a device needs exclusively. @throws Fault */
   checkStart?(view: View, instance: InstanceRecord, activity: InstanceActivity): void;
   /** The volatile keys that its devices need and `config` lacks. They are stored with the instance. */
@@ -106,10 +108,19 @@ export interface AdmissionRequest {
   readonly after: JudgedInstance;
   /** The instance is, or will be, on a different member: this host says nothing about it. */
   readonly isElsewhere: boolean;
+  /** It comes from a snapshot, an export or a backup. */
+  readonly isRestore: boolean;
   /** A client edits the instance itself. */
   readonly isEdit: boolean;
   /** Set when one transaction changes several instances: those of them that get a static address. */
   readonly together: readonly InstanceRecord[] | undefined;
+}
+
+export interface OutdatedDevice {
+  readonly name: string;
+  readonly reason: Error;
+  /** Whether `checkDevicesAtStart` refuses the instance for it. */
+  readonly blocksStart: boolean;
 }
 
 /** The state of the instances on this member, by ID. */

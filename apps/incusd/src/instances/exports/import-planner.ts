@@ -28,6 +28,8 @@ import { planRestore, refuseShifted, type Restored, type RestoredSnapshot, typeO
 import { unfoldKeys, withKeys } from './portable-keys.js';
 import type { ArrivingVolume } from '../../storage/dependents/dependent-arrivals.js';
 import { DependentArchives, type ImportedDependent, withoutAbsentDependents } from '../../storage/dependents/dependent-archives.js';
+import { reportOutdated } from '../devices/device-rules.js';
+import { followReferences, replacedVolumes } from './export-references.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
@@ -61,14 +63,15 @@ export class ImportPlanner {
 
   /** @param file The uploaded archive. @throws Fault */
   async plan(caller: Caller, file: string, options: ImportOptions): Promise<ImportPlan> {
-    const config = options.overrides?.config ?? {};
-    await this.checks.raw({ config, devices: {} });
     const backup = withoutAbsentDependents(await readBackupIndex(file, caller.signal));
-    return this.planDescribed(caller, withConfig({ ...backup, config: withKeys(backup.config, unfoldKeys) }, config), options);
+    return this.planDescribed(caller, { ...backup, config: withKeys(backup.config, unfoldKeys) }, options);
   }
 
   /** @throws Fault */
-  async planDescribed(caller: Caller, backup: DescribedBackup, options: ImportOptions): Promise<ImportPlan> {
+  async planDescribed(caller: Caller, described: DescribedBackup, options: ImportOptions): Promise<ImportPlan> {
+    const config = options.overrides?.config ?? {};
+    await this.checks.raw({ config, devices: {} });
+    const backup = withConfig(described, config);
     await this.checks.runnable(typeOf(backup));
     await this.checks.raw(backup.config.container, { isArriving: true });
     return this.store.readNow((view) => this.planInstance(view, caller, backup, options));
@@ -79,7 +82,9 @@ export class ImportPlanner {
     return dependents.map((one) => this.archives.arriving(one, file, signal));
   }
 
-  private planInstance(view: View, caller: Caller, backup: DescribedBackup, options: ImportOptions): ImportPlan {
+  private planInstance(view: View, caller: Caller, given: DescribedBackup, options: ImportOptions): ImportPlan {
+    const backup = followReferences(view, this.store.cluster, caller.project, given);
+    const replaced = replacedVolumes(view, this.store.cluster, { project: caller.project, nodeId: this.mounts.memberId(view) }, backup);
     const name = options.name === '' ? backup.name : options.name;
     requireName(instanceNameError, name);
     const project = getProject(view, caller.project);
@@ -117,14 +122,12 @@ export class ImportPlanner {
       snapshots: snapshots.length,
       volumes: dependents.map(({ volume }) => volume),
     };
-    this.planner.admit(view, { ...instance, expanded }, origin);
+    const outdated = this.planner.admit(view, { ...instance, expanded }, origin);
     if (options.overrides !== undefined) this.admitOverrides(project, restored, options.overrides);
     for (const snapshot of snapshots) {
       const own = { config: snapshot.config, devices: snapshot.devices };
       this.checks.knownToMembers({ ...own, type });
-      this.checks.instance(type, { own, expanded: expand(own, profilesOf(view, profileProject, snapshot.profiles)), name }, project.name, {
-        isArriving: true,
-      });
+      this.checks.snapshot(type, { own, expanded: expand(own, profiles), name }, project.name);
     }
     if (rootDisk(expanded.devices)[1]['pool'] !== pool) throw invalid('The root disk of the backup cannot be placed in the storage pool');
     const plan = this.planner.complete(instance, expanded);
@@ -138,6 +141,7 @@ export class ImportPlanner {
       snapshots: snapshots.map(({ name, createdAt }) => ({ name, ...content(backup.config.volumeSnapshots.get(name), createdAt) })),
     };
     requireVolumeOptions(view, { ...plan.volume, config: volumeRows.volume.config });
+    reportOutdated(caller, name, [...outdated, ...replaced]);
     return { ...plan, backup, snapshots, volumeRows, dependents };
   }
 
@@ -148,7 +152,8 @@ export class ImportPlanner {
     refuseVolatile(project, { type, name, config }, {});
     // The plan has dropped unknown keys.
     const own = { config: { ...instance.config, ...config }, devices: instance.devices };
-    this.checks.instance(type, { own, expanded, name }, project.name, withoutOverrides(expanded, overrides));
+    const known = withoutOverrides(expanded, overrides);
+    this.checks.instance(type, { own, expanded, name }, project.name, { ...known, outdated: known.devices });
   }
 
   /** The pool of the request, else that of the backup, else that of the project's default profile. @throws Fault */

@@ -20,6 +20,7 @@ import { BACKUP_EVENTS } from '../listing/backup-render.js';
 import { foldKeys, withKeys } from './portable-keys.js';
 import { DependentArchives, type PackedDependents } from '../../storage/dependents/dependent-archives.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { describeReferences } from './export-references.js';
 
 /** How the archives of each type are laid out. */
 export const LAYOUTS: Readonly<Record<InstanceType, BackupLayout>> = { container: CONTAINER_LAYOUT, 'virtual-machine': MACHINE_LAYOUT };
@@ -88,10 +89,12 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
     );
     const config = withKeys(described, foldKeys);
     const snapshots = config.snapshots.map((snapshot) => snapshot.name);
+    const references = this.store.readNow((view) => describeReferences(view, this.store.cluster, instance, config.snapshots));
+    const indexed = { ...config, dependent_volumes: dependents.described, x_references: references };
     const packed = {
       ref: { type: volume.type, diskName: volume.key },
       layout: LAYOUTS[instance.type],
-      index: { name: instance.name, type: instance.type, snapshots, config: { ...config, dependent_volumes: dependents.described } },
+      index: { name: instance.name, type: instance.type, snapshots, config: indexed },
       dependents: dependents.trees,
       description: backupConfigYaml(config),
     } as const;

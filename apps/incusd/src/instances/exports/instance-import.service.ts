@@ -74,7 +74,7 @@ export class InstanceImportService {
   ): Promise<void> {
     await this.writer.write(caller, plan, {
       dependents: { volumes },
-      snapshots: plan.snapshots.map(({ profiles: _profiles, ...snapshot }) => snapshot),
+      snapshots: plan.snapshots,
       makeVolume: (made) => unpack(this.restoredVolume(plan, made, signal)),
       insertVolumeRows: (tx) => insertVolumeRows(tx, plan, plan.volumeRows),
     });

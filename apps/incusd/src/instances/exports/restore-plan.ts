@@ -40,9 +40,8 @@ export interface Chosen {
   readonly randomMac: () => string;
 }
 
-export interface RestoredSnapshot extends Omit<NewInstanceSnapshot, 'instanceId'> {
-  readonly profiles: readonly string[];
-}
+/** A snapshot has the profiles of its instance, whichever the backup lists for it. */
+export type RestoredSnapshot = Omit<NewInstanceSnapshot, 'instanceId'>;
 
 export interface Restored {
   readonly instance: NewInstance;
@@ -81,6 +80,7 @@ export function planRestore(backup: DescribedBackup, chosen: Chosen): Restored {
       config: complete,
       devices,
       profiles: container.profiles,
+      isRestore: true,
     },
     expanded: expand({ config: complete, devices }, chosen.profiles),
     snapshots: snapshotsOf(backup).map((snapshot) => ({
@@ -91,7 +91,6 @@ export function planRestore(backup: DescribedBackup, chosen: Chosen): Restored {
       description: snapshot.description,
       config: restoredConfig(type, adoptedConfig(snapshot.config, complete), volatile),
       devices: withRootDisk(snapshot, chosen),
-      profiles: snapshot.profiles,
     })),
   };
 }

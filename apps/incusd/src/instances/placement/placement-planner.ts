@@ -16,7 +16,7 @@ import { layoutFor, layoutOf } from '../core/placement-rules.js';
 import { PlacementClaims } from './placement-claims.js';
 import { type PlacementRequest, PlacementScriptlet } from './placement-scriptlet.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findStorageVolume, membersOfVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 

@@ -19,6 +19,7 @@ import { dependentDisks } from '@incus/api/devices/devices.js';
 import { planDependentMoves } from '../../storage/dependents/dependent-moves.js';
 import { refuseDependentDisks } from '../../storage/core/dependent-rules.js';
 import type { VolumeMovePlan } from '../../storage/volume-copies/volume-move-planner.js';
+import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 
 /** What a move changes about an instance. Undefined fields stay as they are. */
 export interface Changes {
@@ -32,6 +33,8 @@ export interface Changes {
   readonly profiles?: readonly string[] | undefined;
   /** The snapshots are not moved, and are deleted with the old volume. */
   readonly instanceOnly?: boolean | undefined;
+  /** The local custom volumes go to the new member with the instance. */
+  readonly withVolumes?: boolean | undefined;
   /** The cluster group that the target was chosen from. It is stored with the instance. */
   readonly group?: string | undefined;
   /** The scheduler has chosen the target, as for an evacuation: the instances that must stay together follow. */
@@ -101,7 +104,11 @@ export function planRelocation(
   if (changes.instanceOnly === true && listInstanceSnapshots(view, instance.id).length > 0)
     refuseDependentDisks(instance.devices, 'be moved without its snapshots', 'Delete them first');
   const dependents = origin.isElsewhere ? [] : planDependentMoves(view, instance, after);
-  admit(view, checks, { ...after, nodeId: changes.nodeId }, { ...origin, volumes: dependents.map(({ to }) => to) });
+  const carried = changes.withVolumes === true ? volumeDisks(instance.expandedDevices) : dependentDisks(instance.devices);
+  const following = origin.isElsewhere
+    ? carried.map(([, disk]) => ({ pool: disk['pool'] ?? '', name: volumeNameOf(disk) }))
+    : dependents.map(({ to }) => to);
+  admit(view, checks, { ...after, nodeId: changes.nodeId }, { ...origin, volumes: following });
   const isScheduled = changes.isScheduled === true;
   requireMovePlacement(view, { before: instance, after, isScheduled }, changes.nodeId);
   const to = rootVolumeOf(after);

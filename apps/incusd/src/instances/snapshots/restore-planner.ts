@@ -4,7 +4,12 @@ import { invalid, notFound } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { ORIGIN_KEY } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import { findInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
-import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import {
+  expand,
+  findInstanceById,
+  type InstanceContent,
+  type InstanceRecord,
+} from '@incus/db/repositories/instances/instances.repository.js';
 import { isNicAddressesKey } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -23,7 +28,10 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 import { READY_KEY, withVolatile } from '../spec/volatile-keys.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { DependentRestores } from '../../storage/dependents/dependent-restores.js';
-import { volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
+import { outdatedDevices } from '../devices/device-rules.js';
+import type { OutdatedDevice } from '../devices/device-type.js';
+import { replacedVolume } from '../devices/disk/outdated-disks.js';
 
 export interface RestoreRequest {
   /** The snapshot, with or without the instance's name in front. */
@@ -36,7 +44,9 @@ export interface RestoreRequest {
 export interface RestorePlan {
   readonly instance: InstanceRecord;
   /** The instance after the restore. */
-  readonly restored: InstanceRecord;
+  readonly restored: InstanceRecord & Pick<InstanceContent, 'isRestore'>;
+  /** Its devices that name something that is gone or has changed. */
+  readonly outdated: readonly OutdatedDevice[];
   /** `stateful` is true only if its saved state is restored as well. */
   readonly snapshot: InstanceSnapshotRecord;
 }
@@ -73,11 +83,16 @@ export class RestorePlanner {
       stored,
       knownDevices: { ...instance.expandedDevices, ...snapshot.devices },
       trusted: restored.config,
+      isRestore: true,
     };
     this.store.readNow((view) => admit(view, this.checks, restored, origin));
     await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
     await this.dependents.check(instance, snapshot);
-    return { instance, restored, snapshot: { ...snapshot, stateful } };
+    const outdated = this.store.readNow((view) => [
+      ...outdatedDevices(view, restored),
+      ...newerVolumes(view, instance, restored, snapshot),
+    ]);
+    return { instance, restored: { ...restored, isRestore: true }, outdated, snapshot: { ...snapshot, stateful } };
   }
 
   current(instanceId: number): InstanceRecord {
@@ -85,6 +100,16 @@ export class RestorePlanner {
     if (instance === undefined) throw notFound('Instance not found');
     return instance;
   }
+}
+
+/** The disks that the restore attaches to a volume that was created after the snapshot. */
+function newerVolumes(view: View, before: InstanceRecord, after: InstanceRecord, { createdAt }: InstanceSnapshotRecord): OutdatedDevice[] {
+  const volumes = new DiskVolumes(view);
+  return volumeDisks(after.devices).flatMap(([name, disk]) => {
+    const volume = volumes.of(after, disk);
+    const isNewer = volume !== undefined && Date.parse(volume.createdAt) > Date.parse(createdAt) && !volumes.isAttached(volume, before);
+    return isNewer ? [replacedVolume(name, volume.name)] : [];
+  });
 }
 
 /** Keys about the current state. A restore keeps them as they are. */

@@ -5,8 +5,11 @@ import { refuseProtectedStart } from '../core/security-keys.js';
 import { afterRestart } from '../lifecycle/failed-restart.js';
 import { InstanceStartService } from '../lifecycle/instance-start.service.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
-import { RestorePlanner, type RestoreRequest } from './restore-planner.js';
+import { type RestorePlan, RestorePlanner, type RestoreRequest } from './restore-planner.js';
 import { SnapshotRollback } from './snapshot-rollback.js';
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { reportOutdated } from '../devices/device-rules.js';
 
 /** Restores an instance from one of its snapshots. */
 @Injectable()
@@ -27,13 +30,23 @@ export class SnapshotRestoreService {
         this.starts.start(caller, this.planner.current(instanceId), signal, { isStateful });
       const wasRunning = this.runtime.isRunning(instanceId);
       if (wasRunning || request.stateful) for (const each of [plan.instance, plan.restored]) refuseProtectedStart(each);
+      if (wasRunning || request.stateful) requireStartable(plan);
       if (wasRunning) await this.stops.interrupt(plan.instance, KILL);
       try {
         await this.rollback.run(caller, plan, signal);
       } catch (error) {
         throw wasRunning ? await afterRestart(error, start(false)) : error;
       }
+      reportOutdated(caller, plan.instance.name, plan.outdated);
       if (wasRunning || request.stateful) await start(request.stateful);
     });
   }
+}
+
+function requireStartable({ instance, snapshot, outdated }: RestorePlan): void {
+  const device = outdated.find(({ blocksStart }) => blocksStart);
+  if (device === undefined) return;
+  throw invalid(
+    `Instance ${quote(instance.name)} could not start from snapshot ${quote(snapshot.name)}. Stop it and restore without --stateful, or correct device ${quote(device.name)} first: ${device.reason.message}`,
+  );
 }

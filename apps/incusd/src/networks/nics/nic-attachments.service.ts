@@ -71,11 +71,12 @@ export class NicAttachments {
     return { ...own, nictype: isBridge ? 'bridged' : getNetworkType(network.type).nicType, ...filled({ parent, vlan, mtu, gvrp }) };
   }
 
-  /** The name of the managed network that a NIC is on, if any. The parent interface need not exist. */
+  /** The name of the managed network that a NIC is on, if any. The parent interface need not exist, nor the network of a restored NIC. */
   async managedNetwork(project: string, device: Device): Promise<string | undefined> {
     if ((device['network'] ?? '') !== '') {
       const isOnHost = this.withParent(project, device) !== device;
-      return isOnHost ? undefined : (await this.attachment(project, device)).network;
+      const isGone = (await this.store.read((view) => this.find(view, project, device['network'] ?? ''))) === undefined;
+      return isOnHost || isGone ? undefined : (await this.attachment(project, device)).network;
     }
     const parent = device['parent'] ?? '';
     if (parent === '') return undefined;

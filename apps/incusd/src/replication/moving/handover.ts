@@ -26,7 +26,7 @@ export class Handover {
 
   /** For a stopped instance. */
   async plan(id: number, target: NodeRecord, options: MoveOptions): Promise<PlannedMove> {
-    return this.planner.plan(await this.checks.current(id), target, options);
+    return this.planner.plan(await this.checks.current(id), target, { ...options, withVolumes: true });
   }
 
   /** From here until {@link conclude} the instance cannot start, although its turn is free. */

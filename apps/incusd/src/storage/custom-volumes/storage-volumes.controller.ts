@@ -22,6 +22,7 @@ import { VolumeOfPath } from '../core/volume-of-path.js';
 import { VolumeMoveService } from '../volume-copies/volume-move.service.js';
 import { MemberVolumeCopies } from '../volume-migration/member-volume-copies.js';
 import { RemoteVolumeCopies } from '../volume-migration/remote-volume-copies.js';
+import { MemberVolumeMoves } from '../volume-migration/member-volume-moves.js';
 
 @Controller('1.0/storage-pools/:pool/volumes')
 export class StorageVolumesController {
@@ -34,6 +35,7 @@ export class StorageVolumesController {
     @Inject(VolumeCopyService) private readonly copies: VolumeCopyService,
     @Inject(VolumeMoveService) private readonly moves: VolumeMoveService,
     @Inject(MemberVolumeCopies) private readonly members: MemberVolumeCopies,
+    @Inject(MemberVolumeMoves) private readonly memberMoves: MemberVolumeMoves,
     @Inject(RemoteVolumeCopies) private readonly remote: RemoteVolumeCopies,
   ) {}
 
@@ -82,10 +84,10 @@ export class StorageVolumesController {
     @Json(StorageVolumePostSchema) post: StorageVolumePost,
     @QueryOf query: URLSearchParams,
   ): Promise<Reply> {
-    if (post.migration && post.source.location !== '' && query.get('target'))
-      return accepted(await this.members.move(caller, volume, post));
-    if (post.migration)
-      return accepted(await this.sources.begin(caller, volume, undefined, { target: post.target, volumeOnly: post.volume_only }));
+    const member = query.get('target');
+    if (post.migration && post.source.location !== '' && member) return accepted(await this.memberMoves.move(caller, volume, post, member));
+    const wish = { target: post.target, volumeOnly: post.volume_only, departs: query.has('x-departs') };
+    if (post.migration) return accepted(await this.sources.begin(caller, volume, undefined, wish));
     const moving = await this.moves.post(caller, volume, post);
     if (moving !== undefined) return accepted(moving);
     return created(link(caller.project, 'storage-pools', volume.pool, 'volumes', volume.type, post.name));

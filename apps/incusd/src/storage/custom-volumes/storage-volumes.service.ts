@@ -14,7 +14,6 @@ import {
   type StorageVolumeSnapshotRecord,
 } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import {
-  customVolumeUsers,
   deleteStorageVolume,
   getStorageVolume,
   imageFingerprints,
@@ -22,7 +21,8 @@ import {
   listStorageVolumes,
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store, View, Tx } from '@incus/db/store/store.js';
+import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
+import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { authorizerOf } from '../../access/authorizer.js';

@@ -4,7 +4,7 @@ import { dependentDisks } from '@incus/api/devices/devices.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { type Dependent, type DependentOwner, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';

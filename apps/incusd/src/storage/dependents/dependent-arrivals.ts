@@ -4,7 +4,7 @@ import type { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
-import { volumeNameOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { insertVolumeSnapshot, type NewStorageVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';

@@ -3,7 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
-import { volumeDisks } from '@incus/db/repositories/admission/volume-claims.js';
+import { volumeDisks } from '@incus/db/repositories/admission/disk-volumes.js';
 import { type DependentOwner, dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
 import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';

@@ -19,6 +19,7 @@ import { isUsedByRunning } from '../core/volume-users.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { refuseDependent, requireFitToDepend } from '../core/dependent-rules.js';
+import { requireReachedAt } from '@incus/db/repositories/admission/volume-identity.js';
 
 export interface VolumeMovePlan {
   readonly from: StorageVolumeRecord;
@@ -53,16 +54,21 @@ export class VolumeMovePlanner {
   }
 
   private planIn(view: View, caller: Caller, named: NamedVolume, post: StorageVolumePost): VolumeMovePlan {
+    return this.planTo(view, caller, findVolume(view, this.mounts.memberId(view), caller.project, named), post);
+  }
+
+  /** Plans the move of a volume of any member to a place on this member. @throws Fault */
+  planTo(view: View, caller: Caller, from: StorageVolumeRecord, post: StorageVolumePost): VolumeMovePlan {
     const nodeId = this.mounts.memberId(view);
     const project = this.targetProject(view, caller, post.project ?? '');
-    const pool = (post.pool ?? '') === '' ? named.pool : (post.pool ?? '');
+    const pool = (post.pool ?? '') === '' ? from.pool : (post.pool ?? '');
     getStoragePool(view, nodeId, pool);
-    const from = findVolume(view, nodeId, caller.project, named);
     if (project !== from.project) demandVolumeFiles(view, caller, caller.project, from.pool, from.name);
     const to: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType: from.contentType };
     if (project !== from.project) refuseDependent(view, from, 'Direct moves to a different project are');
     if (ownerOfDependent(view, from) !== undefined) requireFitToDepend(view, nodeId, { ...from, pool });
     this.check(view, { from, to });
+    requireReachedAt(view, from, to);
     return { from, to };
   }
 
@@ -79,7 +85,7 @@ export class VolumeMovePlanner {
 
   private check(view: View, { from, to }: VolumeMovePlan): void {
     checkFree(view, to);
-    if (this.daemonVolumes.uses(from)) throw invalid('Volume is used by Incus itself and cannot be renamed');
+    if (from.nodeId === to.nodeId && this.daemonVolumes.uses(from)) throw invalid('Volume is used by Incus itself and cannot be renamed');
     if (isUsedByRunning(view, from)) throw invalid('Volume is still in use by running instances');
     const { driver } = this.mounts.usable(to.pool);
     validateChanges(from.config, from.config, (config) => driver.volumes.validate('custom', config, to.name, from.contentType));

@@ -1,49 +1,43 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
+import { conflict, Fault, notFound } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
-import type { StorageVolumePost, StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
-import { quote } from '@incus/api/values/go-text.js';
+import type { StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
-import { volumeBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { findNode, findNodeById, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findRemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
 import { findVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import {
-  customVolumeUsers,
   findStorageVolume,
   getStorageVolume,
   membersOfVolume,
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { type Caller, link } from '../../access/caller.js';
-import { demandInProject } from '../../access/authorizer.js';
+import type { Caller } from '../../access/caller.js';
 import { demandVolumeFiles } from '../../access/referenced-objects.js';
 import { ServerCertificate } from '../../member/certificate.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
-import { addressOf, type NamedVolume, requireCustom } from '../core/volume-names.js';
-import { VolumeSinkService } from './volume-sink.service.js';
+import { addressOf, type NamedVolume } from '../core/volume-names.js';
+import { type IncomingMove, VolumeSinkService } from './volume-sink.service.js';
 
 /** The source answers as soon as it has looked the volume up. */
 const ANSWER_MS = 30_000;
 
-interface Source {
+export interface Source {
   readonly volume: StorageVolumeRecord;
   readonly node: NodeRecord;
 }
 
-/** Copies or moves a custom volume of a different cluster member to this one, by a migration between the two. */
+/** Copies a custom volume of a different cluster member to this one, by a migration between the two. */
 @Injectable()
 export class MemberVolumeCopies {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(VolumeSinkService) private readonly sinks: VolumeSinkService,
-    @Inject(OperationsService) private readonly operations: OperationsService,
     @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @ServerCertificate private readonly certificate: ServerCertificate,
@@ -55,37 +49,11 @@ export class MemberVolumeCopies {
     const { project, location, name } = post.source;
     const named = { pool: post.source.pool || pool, type: 'custom', name: splitSnapshotName(name).parent };
     const source = await this.store.read((view) => this.find(view, caller, project || caller.project, named, location));
-    return source === undefined ? undefined : this.pull(caller, source, pool, post);
-  }
-
-  /** A move is a copy, after which the source is deleted. @throws Fault before an operation is created */
-  async move(caller: Caller, named: NamedVolume, post: StorageVolumePost): Promise<Operation> {
-    requireCustom(named);
-    if (post.project) throw invalid('A volume cannot change its member and its project in one request');
-    const source = await this.store.read((view) => this.find(view, caller, caller.project, named, post.source.location));
-    if (source === undefined) throw invalid("Target must be different than storage volumes' current location");
-    const { volume, node } = source;
-    demandInProject(caller, 'can_create_storage_volumes', volume.project);
-    this.store.readNow((view) => requireMovable(view, volume));
-    const whole = { ...post.source, name: volume.name, volume_only: post.volume_only, refresh: false };
-    const copy = { name: post.name || volume.name, type: 'custom', content_type: '', config: {}, description: '', source: whole };
-    return this.operations.begin(caller, {
-      description: 'Migrating storage volume',
-      project: caller.project,
-      resources: { storage_volumes: [link(caller.project, ...addressOf(named))] },
-      run: async () => {
-        const arrival = await this.pull(caller, source, post.pool || volume.pool, copy);
-        await arrival.done;
-        if (arrival.failure !== undefined) throw faultFrom('Failed to copy the volume', arrival.failure);
-        await this.peers.ask(node, { method: 'DELETE', path: pathOf(source) }, caller).catch((error: unknown) => {
-          throw faultFrom(`The volume was copied, but is still on member ${quote(node.name)}`, error);
-        });
-      },
-    });
+    return source === undefined ? undefined : (await this.pull(caller, source, pool, post)).arrival;
   }
 
   /** @param location Empty: this member if it has the volume, else the one that does. */
-  private find(view: View, caller: Caller, project: string, { pool, name }: NamedVolume, location: string): Source | undefined {
+  find(view: View, caller: Caller, project: string, { pool, name }: NamedVolume, location: string): Source | undefined {
     demandVolumeFiles(view, caller, project, pool, name);
     const key = { pool, project: effectiveProject(view, project, 'storage.volumes'), type: 'custom', name } as const;
     const holder = findRemoteVolume(view, key);
@@ -104,7 +72,14 @@ export class MemberVolumeCopies {
     return node === undefined ? undefined : { volume, node };
   }
 
-  private async pull(caller: Caller, source: Source, pool: string, post: StorageVolumesPost): Promise<Operation> {
+  /** @param move Set if the source itself moves here. @returns The operations of this member and of the source. */
+  async pull(
+    caller: Caller,
+    source: Source,
+    pool: string,
+    post: StorageVolumesPost,
+    move?: IncomingMove,
+  ): Promise<{ readonly arrival: Operation; readonly sourceEnded: () => Promise<void> }> {
     const { volume, node } = source;
     const { snapshot } = splitSnapshotName(post.source.name);
     const from = snapshot === undefined ? volume : this.store.readNow((view) => findVolumeSnapshot(view, volume.id, snapshot));
@@ -112,7 +87,12 @@ export class MemberVolumeCopies {
     // The right to read the files is enough for a copy, while the source's endpoint takes the right to change the volume.
     const reader: Caller = { ...caller, identity: { kind: 'member', fingerprint: this.certificate.fingerprint } };
     const body = { name: snapshot ?? volume.name, migration: true, volume_only: post.source.volume_only };
-    const request = { method: 'POST', path: pathOf(source, snapshot), body, timeoutMs: ANSWER_MS };
+    const request = {
+      method: 'POST',
+      path: pathOf(source, snapshot) + (move === undefined ? '' : '&x-departs=1'),
+      body,
+      timeoutMs: ANSWER_MS,
+    };
     const begun = await this.peers.ask<OperationRecord>(node, request, reader);
     const secrets = begun.metadata as Record<string, string> | null;
     if (secrets === null) throw new Fault('internal', 'The source returned no websocket secrets');
@@ -125,7 +105,8 @@ export class MemberVolumeCopies {
       source: { ...post.source, type: 'migration', mode: 'pull', operation, secrets, certificate: this.certificate.certificate },
     };
     try {
-      return await this.sinks.beginFromMember(caller, pool, arrival);
+      const sourceEnded = (): Promise<void> => this.peers.ended(node, begun, reader);
+      return { arrival: await this.sinks.beginFromMember(caller, pool, arrival, move), sourceEnded };
     } catch (error) {
       // If this fails as well, the source gives up by itself.
       await Promise.allSettled([this.peers.ask(node, { method: 'DELETE', path: `/1.0/operations/${begun.id}` }, reader)]);
@@ -134,13 +115,7 @@ export class MemberVolumeCopies {
   }
 }
 
-function requireMovable(view: View, volume: StorageVolumeRecord): void {
-  if (customVolumeUsers(view, volume).length > 0)
-    throw invalid('The storage volume is still in use. Detach it, or move it with its instance by "incus move --refresh"');
-  if (volumeBackups.list(view, volume.id).length > 0) throw invalid('Volumes with backups cannot be moved to a different member');
-}
-
-function pathOf({ volume, node }: Source, snapshot?: string): string {
+export function pathOf({ volume, node }: Source, snapshot?: string): string {
   const segments = [...addressOf(volume), ...(snapshot === undefined ? [] : ['snapshots', snapshot])];
   return `/1.0/${segments.map(encodeURIComponent).join('/')}?${new URLSearchParams({ project: volume.project, target: node.name })}`;
 }

@@ -6,7 +6,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { findRemoteVolume, remoteDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { findRemoteVolume, sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { findStorageVolume, type VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
@@ -41,8 +41,8 @@ export class RemoteVolumeCopies {
       const target = { pool, project: effectiveProject(view, caller.project, 'storage.volumes'), name: post.name };
       const isRefresh = post.source.refresh && findRemoteVolume(view, target) !== undefined;
       return {
-        isRemote: remoteDriverOf(view, pool) !== undefined,
-        isSourceRemote: remoteDriverOf(view, from.pool) !== undefined,
+        isRemote: sharedDriverOf(view, pool) !== undefined,
+        isSourceRemote: sharedDriverOf(view, from.pool) !== undefined,
         isRefresh,
       };
     });

@@ -82,8 +82,8 @@ export class VolumeSinkService {
     return this.beginFromMember(caller, pool, { ...post, config });
   }
 
-  /** As {@link begin}, for a source in this cluster, which keeps all its keys. */
-  async beginFromMember(caller: Caller, pool: string, post: StorageVolumesPost): Promise<Operation> {
+  /** As {@link begin}, for a source in this cluster, which keeps all its keys. @param move Set if the source itself moves here. */
+  async beginFromMember(caller: Caller, pool: string, post: StorageVolumesPost, move?: IncomingMove): Promise<Operation> {
     const contentType = requestedContent(post);
     const { mode = '' } = post.source;
     if (mode !== 'pull' && mode !== 'push') throw new Fault('not-implemented', `Mode '${mode}' not implemented`);
@@ -97,14 +97,14 @@ export class VolumeSinkService {
       const nodeId = this.mounts.memberId(view);
       getStoragePool(view, nodeId, pool);
       if (post.source.refresh) demandVolumeRefresh(view, caller, pool, post.name);
-      const project = effectiveProject(view, caller.project, 'storage.volumes');
+      const project = move?.to.project ?? effectiveProject(view, caller.project, 'storage.volumes');
       const target: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType };
       return { target, existing: findStorageVolume(view, target) };
     });
     if (existing !== undefined && !post.source.refresh) throw conflict('Volume by that name already exists');
     if (existing !== undefined && existing.contentType !== contentType)
       throw invalid('Source and target volumes have different content types');
-    const take = { caller, post, target };
+    const take = { caller, post, target, move };
     return this.migrations.receive(caller, {
       description: mode === 'push' ? 'Creating storage volume' : 'Copying storage volume',
       project: caller.project,
@@ -118,7 +118,12 @@ export class VolumeSinkService {
     });
   }
 
-  private async receiveNew({ caller, post, target }: Take, peer: MigrationLink, operation: Operation, signal: AbortSignal): Promise<void> {
+  private async receiveNew(
+    { caller, post, target, move }: Take,
+    peer: MigrationLink,
+    operation: Operation,
+    signal: AbortSignal,
+  ): Promise<void> {
     this.store.readNow((view) => checkFree(view, target));
     const pool = this.mounts.usable(target.pool);
     const offer = await peer.receiveHeader();
@@ -129,7 +134,7 @@ export class VolumeSinkService {
       ([key]) => type.method !== 'zfs' || !/^volume\.(block\.|zfs\.block_mode)/.test(key),
     );
     const config = sizedAs(offer, withPoolPresets(Object.fromEntries(presets), 'custom', post.config, target.contentType), target);
-    this.store.readNow((view) => admitArrivingVolume(view, { ...target, config }, snapshots.length));
+    if (move === undefined) this.store.readNow((view) => admitArrivingVolume(view, { ...target, config }, snapshots.length));
     const apply = async (): Promise<void> => {
       const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh: false, twice: false, signal };
       await pool.driver.transfers.receive(pool.spec, specOf({ ...target, config }), {
@@ -148,7 +153,7 @@ export class VolumeSinkService {
       tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
     };
     await this.changes.run([
-      { records: [{ kind: 'volume-creation', volume: target }], apply, rows },
+      { records: [{ kind: 'volume-creation', volume: target }], apply, rows: move?.rows(config, snapshots) ?? rows },
       countedSizeStep(this.store, pool, { ...target, config }),
     ]);
   }
@@ -236,7 +241,14 @@ export class VolumeSinkService {
   }
 }
 
+/** The rows of a volume that keeps its ID, instead of new ones. */
+export interface IncomingMove {
+  readonly to: OwnVolume;
+  rows(config: ConfigMap, snapshots: readonly { readonly name: string }[]): (tx: Tx) => Promise<void>;
+}
+
 interface Take {
+  readonly move: IncomingMove | undefined;
   readonly caller: Caller;
   readonly post: StorageVolumesPost;
   readonly target: OwnVolume;

@@ -26,6 +26,7 @@ import { describeVolume } from '../volume-exports/volume-export-render.js';
 import { addressOf, type NamedVolume, refOf, requireCustom } from '../core/volume-names.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { travelTypes } from './volume-travel.js';
+import { VolumeDeparture } from './volume-departure.js';
 
 interface Sent {
   readonly volume: StorageVolumeRecord;
@@ -37,6 +38,8 @@ interface Wish {
   /** Undefined or null: the target dials us. */
   readonly target: StorageVolumePostTarget | null | undefined;
   readonly volumeOnly: boolean;
+  /** The target is a member that takes the volume's row. */
+  readonly departs?: boolean;
 }
 
 /** The source of a migration of a custom volume to another server, for targets of ours and stock ones. */
@@ -47,6 +50,7 @@ export class VolumeSourceService {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(VolumeLocks) private readonly turns: VolumeLocks,
     @Inject(Migrations) private readonly migrations: Migrations,
+    @Inject(VolumeDeparture) private readonly departure: VolumeDeparture,
   ) {}
 
   /** @throws Fault before any operation is made */
@@ -71,7 +75,10 @@ export class VolumeSourceService {
       resources,
       dialled: wish.target ? dialledOperation(wish.target) : undefined,
       // No snapshot may be created or deleted until this ends.
-      send: (peer, running, signal) => this.turns.run(sent.volume, () => this.send(sent, wish, peer, running, signal), { onlyReads: true }),
+      send: (peer, running, signal) => {
+        const send = (): Promise<void> => this.send(sent, wish, peer, running, signal);
+        return wish.departs === true ? this.departure.run(sent.volume, send) : this.turns.run(sent.volume, send, { onlyReads: true });
+      },
     });
   }
 

@@ -13,7 +13,8 @@ import type { StorageVolumeRecord, VolumeKey } from '../storage/storage-volume-r
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
 import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAllowed, requireVolumeOptions } from './project-rules.js';
-import { holdersOf, instancesNaming, isExclusive, requireVolumes, volumeDisks } from './volume-claims.js';
+import { isExclusive, requireVolumes } from './volume-claims.js';
+import { holdersOf, instancesNaming, volumeDisks } from './disk-volumes.js';
 import { refuseWitness } from '../cluster/witnesses.js';
 import { requireReplicationAllowed } from './replication-rules.js';
 import type { BucketRecord } from '../storage/storage-bucket-rows.js';

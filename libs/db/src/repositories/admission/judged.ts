@@ -19,4 +19,6 @@ export interface Change<T> {
   /** Undefined: the object is new. */
   readonly before: T | undefined;
   readonly after: T;
+  /** `after` comes from a snapshot, an export or a backup, so its disks may name volumes that are gone. */
+  readonly isRestore?: boolean | undefined;
 }

@@ -6,7 +6,7 @@ import type { Tx, View } from '../../store/store.js';
 import { isWitness, refuseWitness, WITNESS_ROLE_NUMBER } from './witnesses.js';
 import { replicasOn } from '../replication/replicas.repository.js';
 import { renameInReplication } from '../replication/replication-names.js';
-import { IS_REMOTE } from '../storage/storage-volume-rows.js';
+import { IS_SHARED } from '../storage/storage-volume-rows.js';
 import { listBuckets } from '../storage/storage-bucket-rows.js';
 
 /** Numbers in the `state` column, as Incus has them. A pending member is joining: nobody is shown it yet. */
@@ -313,7 +313,7 @@ export function isNodeInUse(view: View, id: number): string | undefined {
   if (has('SELECT 1 FROM instances WHERE node_id = ?')) return 'instances';
   if (has(ONLY_ON_NODE)) return 'images';
   const volumes = 'storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id';
-  if (has(`SELECT 1 FROM ${volumes} WHERE v.type = 2 AND v.node_id = ? AND NOT ${IS_REMOTE}`)) return 'custom volumes';
+  if (has(`SELECT 1 FROM ${volumes} WHERE v.type = 2 AND v.node_id = ? AND NOT ${IS_SHARED}`)) return 'custom volumes';
   if (listBuckets(view, { nodeId: id }).length > 0) return 'storage buckets';
   if (replicasOn(view, id).some(({ state }) => state !== 'copy')) return UNSAVED_DATA;
   return undefined;

@@ -207,6 +207,8 @@ export interface NewInstance {
   readonly config: ConfigMap;
   readonly devices: DevicesMap;
   readonly profiles: readonly string[];
+  /** See `Change.isRestore`. */
+  readonly isRestore?: boolean | undefined;
 }
 
 /** @returns The new key. @throws Fault `conflict` when the name is taken, `not-found` for a profile that does not exist, `invalid` when the project may not have it. */
@@ -214,7 +216,7 @@ export async function insertInstance(tx: Tx, instance: NewInstance): Promise<num
   if (findInstance(tx, instance.project.name, instance.name) !== undefined) throw conflict(`Instance "${instance.name}" already exists`);
   const { name, type, nodeId } = instance;
   const after = { project: instance.project.name, name, type, nodeId, ...layersOf(tx, instance.profileProject, instance) };
-  admitInstance(tx, { before: undefined, after });
+  admitInstance(tx, { before: undefined, after, isRestore: instance.isRestore });
   const id = tx.nextId('instances');
   tx.run(
     `INSERT INTO instances (id, node_id, name, architecture, type, ephemeral, creation_date, stateful, description, project_id)
@@ -240,13 +242,15 @@ export interface InstanceContent {
   readonly config: ConfigMap;
   readonly devices: DevicesMap;
   readonly profiles: readonly string[];
+  /** See `Change.isRestore`. */
+  readonly isRestore?: boolean | undefined;
 }
 
 /** @throws Fault `not-found`, or `invalid` when its project may not have it like that. */
 export async function updateInstance(tx: Tx, id: number, profileProject: string, content: InstanceContent): Promise<void> {
   const before = findInstanceById(tx, id);
   if (before === undefined) throw notFound('Instance not found');
-  admitInstance(tx, { before, after: { ...before, ...layersOf(tx, profileProject, content) } });
+  admitInstance(tx, { before, after: { ...before, ...layersOf(tx, profileProject, content) }, isRestore: content.isRestore });
   await tx.manager.update(
     instances,
     { id },

@@ -4,6 +4,7 @@ import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { networksAcls } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { configJson, parseConfig, replaceConfig } from '../core/config-rows.js';
+import { followInSnapshots } from './snapshot-nics.js';
 
 export interface NetworkAclContent {
   readonly description: string;
@@ -73,6 +74,7 @@ export async function updateNetworkAcl(tx: Tx, id: number, content: NetworkAclCo
 }
 
 export async function renameNetworkAcl(tx: Tx, id: number, name: string): Promise<void> {
+  followInSnapshots(tx, 'networks_acls', id, name);
   await tx.manager.update(networksAcls, { id }, { name });
 }
 

@@ -7,6 +7,7 @@ import { networks, networksNodes } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { memberConfigJson, parseConfig, replaceMemberConfig } from '../core/config-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
+import { followInSnapshots } from './snapshot-nics.js';
 
 /** Numbers of states, of a network as a whole and of its part on one member. */
 const STATES = ['pending', 'created', 'errored'] as const;
@@ -208,6 +209,7 @@ export async function setNetworkMemberState(tx: Tx, member: string, id: number, 
 }
 
 export async function renameNetwork(tx: Tx, id: number, name: string): Promise<void> {
+  followInSnapshots(tx, 'networks', id, name);
   await tx.manager.update(networks, { id }, { name });
 }
 

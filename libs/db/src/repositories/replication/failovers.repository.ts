@@ -2,7 +2,7 @@
 import { conflict } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.js';
-import { volumeDisks, volumeNameOf } from '../admission/volume-claims.js';
+import { volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
 import { replaceDevices } from '../core/config-rows.js';
 import { deleteInstanceSnapshot, findInstanceSnapshot } from '../instances/instance-snapshots.repository.js';
 import { type InstanceRecord, setInstanceStateful } from '../instances/instances.repository.js';

@@ -5,7 +5,7 @@ import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { View } from '../../store/store.js';
 import { unknownEntry } from '../admission/replication-rules.js';
-import { holdersOf, volumeDisks, volumeNameOf } from '../admission/volume-claims.js';
+import { holdersOf, volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
 import { findInstanceById, type InstanceRecord } from '../instances/instances.repository.js';
 import { listServers, type NodeRecord } from '../cluster/nodes.repository.js';
 import { effectiveProject, findProject } from '../projects/projects.repository.js';

@@ -26,7 +26,7 @@ export interface StorageVolumeRecord {
   readonly config: ConfigMap;
   /** Member that has it; empty when all have. */
   readonly location: string;
-  /** Key of that member. In a remote pool, of the holder: see `remote-volumes.ts`. */
+  /** Key of that member. In a shared pool, of the holder: see `remote-volumes.ts`. */
   readonly nodeId: number | undefined;
 }
 
@@ -40,6 +40,10 @@ interface Row extends Omit<StorageVolumeRecord, 'type' | 'contentType' | 'config
 
 /** A condition on the pool `sp`. */
 export const IS_REMOTE = `sp.driver IN (${REMOTE_DRIVERS.map((driver) => `'${driver}'`).join(', ')})`;
+
+/** A condition on the pool `sp`: every member reaches its custom volumes, and their names are unique in the cluster. */
+export const IS_SHARED = `(${IS_REMOTE} OR EXISTS (SELECT 1 FROM storage_pools_config pc
+  WHERE pc.storage_pool_id = sp.id AND pc.key = 'dir.shared' AND lower(pc.value) IN ('true', '1', 'yes', 'on')))`;
 
 const SELECT = `SELECT v.id, sp.name AS pool, pr.name AS project, v.name, v.type, v.content_type, v.description, v.creation_date,
   v.node_id, IIF(${IS_REMOTE}, '', IFNULL(n.name, '')) AS location,
@@ -75,14 +79,14 @@ export interface VolumeKey {
   readonly project: string;
   readonly type: VolumeTypeName;
   readonly name: string;
-  /** The member that has it: each may have its own of one name. Undefined: whichever. All have the custom volumes of a remote pool. */
+  /** The member that has it: each may have its own of one name. Undefined: whichever. All have the custom volumes of a shared pool. */
   readonly nodeId?: number | undefined;
 }
 
 export function findStorageVolume(view: View, key: VolumeKey): StorageVolumeRecord | undefined {
   const row = view.get<Row>(
     `${SELECT} WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ?
-     AND (? IS NULL OR v.node_id IS NULL OR v.node_id = ? OR (v.type = 2 AND ${IS_REMOTE})) ORDER BY v.id`,
+     AND (? IS NULL OR v.node_id IS NULL OR v.node_id = ? OR (v.type = 2 AND ${IS_SHARED})) ORDER BY v.id`,
     key.pool,
     key.project,
     TYPES.indexOf(key.type),
@@ -93,12 +97,12 @@ export function findStorageVolume(view: View, key: VolumeKey): StorageVolumeReco
   return row === undefined ? undefined : record(row);
 }
 
-/** Keys of the members that have a volume of this name: on pools that are not shared there may be several, in a remote pool none. */
+/** Keys of the members that have a volume of this name: on pools that are not shared there may be several, in a shared pool none. */
 export const membersOfVolume = (view: View, key: VolumeKey): number[] =>
   view
     .all<{ node_id: number }>(
       `SELECT v.node_id FROM storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id JOIN projects pr ON pr.id = v.project_id
-       WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ? AND v.node_id IS NOT NULL AND NOT ${IS_REMOTE}`,
+       WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ? AND v.node_id IS NOT NULL AND NOT ${IS_SHARED}`,
       key.pool,
       key.project,
       TYPES.indexOf(key.type),

@@ -1,11 +1,11 @@
 import { conflict, notFound } from '@incus/base/fault.js';
-import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { admitVolume } from '../admission/admission.js';
 import { requireBackupsAllowed, requireSnapshotsAllowed } from '../admission/project-rules.js';
 import { storageVolumes } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
-import { devicesJson, parseDevices, replaceConfig, replaceDevices } from '../core/config-rows.js';
-import { effectiveProjectOf, listProjects } from '../projects/projects.repository.js';
+import { replaceConfig } from '../core/config-rows.js';
+import { followVolume } from './volume-users.js';
 
 export {
   findStorageVolume,
@@ -108,16 +108,22 @@ export function admitVolumeMove(view: View, from: StorageVolumeRecord, { pool, p
   requireBackupsAllowed(view, project, count('storage_volumes_backups'));
 }
 
-/** Its snapshots go with it, and the devices of its users follow. @throws Fault as {@link admitVolumeMove} */
-export async function moveStorageVolume(tx: Tx, id: number, to: VolumePlace): Promise<void> {
+/**
+ * The volume keeps its ID and its snapshots. The disks of instances, profiles and snapshots follow it within its project.
+ * @throws Fault as {@link admitVolumeMove}
+ */
+export async function moveStorageVolume(tx: Tx, id: number, to: Omit<VolumeKey, 'type'>): Promise<void> {
   const from = existing(tx, id);
+  const nodeId = to.nodeId ?? from.nodeId;
   admitVolumeMove(tx, from, to);
-  renameInDevices(tx, customVolumeUsers(tx, from), to);
+  if (nodeId !== undefined) refuseWitness(tx, nodeId, 'storage volumes');
+  if (to.project === from.project) followVolume(tx, from, to);
   await tx.manager.update(
     storageVolumes,
     { id },
     {
       name: to.name,
+      node_id: nodeId ?? null,
       storage_pool_id: keyOf(tx, 'storage_pools', to.pool, 'Storage pool not found'),
       project_id: keyOf(tx, 'projects', to.project, 'Project not found'),
     },
@@ -135,70 +141,3 @@ export const imageFingerprints = (view: View, project: string): Set<string> =>
       .all<{ fingerprint: string }>('SELECT i.fingerprint FROM images i JOIN projects p ON p.id = i.project_id WHERE p.name = ?', project)
       .map((row) => row.fingerprint),
   );
-
-/** An instance or profile with disk devices that attach a custom volume. */
-export interface VolumeUser {
-  readonly kind: 'instances' | 'profiles';
-  readonly id: number;
-  readonly project: string;
-  readonly name: string;
-  /** Names of those devices. */
-  readonly devices: readonly string[];
-}
-
-/**
- * Who names a custom volume in a disk device of its own. Devices name volumes of the project that their owner's custom
- * volumes are in.
- */
-export function customVolumeUsers(view: View, volume: Pick<VolumeKey, 'pool' | 'project' | 'name'>): VolumeUser[] {
-  const projects = new Set(
-    listProjects(view)
-      .filter((project) => effectiveProjectOf(project, 'storage.volumes') === volume.project)
-      .map((project) => project.name),
-  );
-  return [...attachments(view, 'instances', 'instance', volume), ...attachments(view, 'profiles', 'profile', volume)].filter((user) =>
-    projects.has(user.project),
-  );
-}
-
-function attachments(view: View, kind: VolumeUser['kind'], one: string, volume: Pick<VolumeKey, 'pool' | 'name'>): VolumeUser[] {
-  // A source may name a directory inside the volume: VOLUME/PATH.
-  const rows = view.all<{ id: number; name: string; project: string; devices: string }>(
-    `SELECT o.id, o.name, pr.name AS project, json_group_array(d.name) AS devices FROM ${kind} o JOIN projects pr ON pr.id = o.project_id
-     JOIN ${kind}_devices d ON d.${one}_id = o.id AND d.type = 2
-     JOIN ${kind}_devices_config pool ON pool.${one}_device_id = d.id AND pool.key = 'pool' AND pool.value = ?
-     JOIN ${kind}_devices_config source ON source.${one}_device_id = d.id AND source.key = 'source' AND (source.value = ? OR substr(source.value, 1, length(?) + 1) = ? || '/')
-     GROUP BY o.id ORDER BY pr.name, o.name`,
-    volume.pool,
-    volume.name,
-    volume.name,
-    volume.name,
-  );
-  return rows.map((row) => ({
-    kind,
-    id: row.id,
-    project: row.project,
-    name: row.name,
-    devices: (JSON.parse(row.devices) as string[]).sort(),
-  }));
-}
-
-/** Makes the devices of a volume's users name it by its new pool and name. */
-function renameInDevices(tx: Tx, users: readonly VolumeUser[], to: Pick<VolumeKey, 'pool' | 'name'>): void {
-  for (const user of users) {
-    const one = user.kind === 'instances' ? 'instance' : 'profile';
-    const parts = { prefix: user.kind, owner: `${one}_id`, deviceColumn: `${one}_device_id`, id: user.id };
-    const row = tx.get<{ devices: string }>(
-      `SELECT ${devicesJson(parts.prefix, parts.owner, parts.deviceColumn, 'o.id')} AS devices FROM ${user.kind} o WHERE o.id = ?`,
-      user.id,
-    );
-    const devices: DevicesMap = parseDevices(row?.devices ?? '{}');
-    for (const name of user.devices) {
-      const device = devices[name];
-      if (device === undefined) continue;
-      device['pool'] = to.pool;
-      device['source'] = [to.name, ...(device['source'] ?? '').split('/').slice(1)].join('/');
-    }
-    replaceDevices(tx, parts, devices);
-  }
-}

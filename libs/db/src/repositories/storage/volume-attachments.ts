@@ -1,6 +1,7 @@
 import type { View } from '../../store/store.js';
-import { type InstanceRecord, listInstances } from '../instances/instances.repository.js';
-import { effectiveProject } from '../projects/projects.repository.js';
+import { findInstanceById, type InstanceRecord } from '../instances/instances.repository.js';
+import { instancesNaming, namesVolume, volumeDisks } from '../admission/disk-volumes.js';
+import { sharedDriverOf } from './remote-volumes.js';
 import type { VolumeKey } from './storage-volumes.repository.js';
 
 /** A disk device of an instance, its own or from a profile. */
@@ -9,14 +10,18 @@ export interface Attachment {
   readonly device: string;
 }
 
-/** The devices whose source is a custom volume of this name, on all members. */
-export const attachmentsOf = (view: View, volume: Pick<VolumeKey, 'pool' | 'project' | 'name'>): Attachment[] =>
-  listInstances(view, undefined).flatMap((instance) =>
-    Object.entries(instance.expandedDevices)
-      .filter(([, { type, pool, source = '' }]) => type === 'disk' && pool === volume.pool && source.split('/')[0] === volume.name)
-      .filter(() => effectiveProject(view, instance.project, 'storage.volumes') === volume.project)
-      .map(([device]) => ({ instance, device })),
-  );
+/** The devices whose source is a custom volume of this name. With `nodeId`, only those that reach the volume of that member. */
+export function attachmentsOf(view: View, volume: Omit<VolumeKey, 'type'>): Attachment[] {
+  const isLocal = volume.nodeId !== undefined && sharedDriverOf(view, volume.pool) === undefined;
+  return instancesNaming(view, volume)
+    .filter(({ nodeId }) => !isLocal || nodeId === volume.nodeId)
+    .flatMap(({ id = 0 }) => findInstanceById(view, id) ?? [])
+    .flatMap((instance) =>
+      volumeDisks(instance.expandedDevices)
+        .filter(([, disk]) => namesVolume(disk, volume))
+        .map(([device]) => ({ instance, device })),
+    );
+}
 
 /** As far as the database knows. */
 export const isOfRunning = ({ instance }: Attachment): boolean => instance.expandedConfig['volatile.last_state.power'] === 'RUNNING';

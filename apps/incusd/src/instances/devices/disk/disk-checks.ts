@@ -4,7 +4,8 @@ import { requireUsableDiskSize } from '@incus/api/instances/usable-sizes.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
-import { exclusiveVolumesOf, holdersOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { exclusiveVolumesOf } from '@incus/db/repositories/admission/volume-claims.js';
+import { holdersOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
@@ -23,10 +24,10 @@ export function requireUsableSizes({ instance, devices, existing, isArriving }: 
 }
 
 /**
- * The host path of a new disk must exist, unless the disk is optional. A VM takes only raw images. Unchanged disks are not checked.
+ * The host path of a new disk must exist, unless the disk is optional or restored. A VM takes only raw images. Unchanged disks are not checked.
  * @throws Fault `invalid`, naming the device
  */
-export function requireHostPaths(view: View, { before: former, after, isElsewhere }: AdmissionRequest): void {
+export function requireHostPaths(view: View, { before: former, after, isElsewhere, isRestore }: AdmissionRequest): void {
   if (isElsewhere) return;
   const before = former?.expandedDevices ?? {};
   // The daemon reads no file that a restricted client names before all restrictions have passed: there, the start checks the format.
@@ -36,7 +37,7 @@ export function requireHostPaths(view: View, { before: former, after, isElsewher
     if (pool !== '' || !source.startsWith('/') || (before[name]?.['source'] === source && !isFalse(before[name]['attached']))) continue;
     // An optional source may be out of reach, which the start reports.
     if (checksFormat && existsSync(source)) refuseWrappedFile(name, source);
-    if (isDiskRequired(device) && lstatSync(source, { throwIfNoEntry: false }) === undefined)
+    if (!isRestore && isDiskRequired(device) && lstatSync(source, { throwIfNoEntry: false }) === undefined)
       throw faultFrom(
         `Failed add validation for device ${quote(name)}`,
         invalid(`Missing source path ${quote(source)} for disk ${quote(name)}`),

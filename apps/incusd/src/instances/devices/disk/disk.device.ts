@@ -5,6 +5,7 @@ import { DiskSources } from './disk-sources.js';
 import { VmDisks } from './vm-disks.js';
 import { InitialCopies } from './initial-copies.js';
 import { refuseDaemonVolumes, requireAdoptable, snapshotAdopted } from './dependent-disks.js';
+import { outdatedDisks } from './outdated-disks.js';
 
 const CEPH_OPTIONS = ['ceph.cluster_name', 'ceph.user_name'];
 
@@ -17,6 +18,7 @@ export const DISK_DEVICE: DeviceType = {
     requireHostPaths(view, request);
     requireAdoptable(view, request);
   },
+  outdated: outdatedDisks,
   checkStart: refuseBusyVolumes,
   handler(member) {
     const { store, settings, volumes } = member;

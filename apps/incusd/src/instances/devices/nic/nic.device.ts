@@ -4,6 +4,7 @@ import { refuseConflictingChange, refuseConflictingStart, validateNics } from '.
 import { NicHandler } from './nic-handler.js';
 import { NicSpecs } from './nic-specs.js';
 import { clearedHostNames, isStaleNicKey, missingNicKeys } from './nic-volatile.js';
+import { outdatedNics, requireNetworksOfExternals } from './outdated-nics.js';
 
 const KINDS: readonly DeviceKind[] = [
   ...(['nic-bridged', 'nic-p2p', 'nic-macvlan', 'nic-ovn', 'nic-routed', 'nic-physical', 'nic-sriov'] as const),
@@ -16,7 +17,11 @@ export const NIC_DEVICE: DeviceType = {
   kinds: { container: [...KINDS, 'nic-ipvlan'], 'virtual-machine': KINDS },
   unsupportedOptions: { container: UNSUPPORTED, 'virtual-machine': UNSUPPORTED },
   validate: validateNics,
-  admit: refuseConflictingChange,
+  admit(view, request) {
+    requireNetworksOfExternals(view, request);
+    refuseConflictingChange(view, request);
+  },
+  outdated: outdatedNics,
   checkStart: refuseConflictingStart,
   missingVolatile: missingNicKeys,
   isStaleVolatile: isStaleNicKey,

@@ -22,6 +22,7 @@ import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName }
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { copiedConfig, copiesSnapshots, type CopySource, findSource, sourceNameOf } from './copy-source.js';
 import { planDependentCopies } from '../../../storage/dependents/dependent-copies.js';
+import { reportOutdated } from '../../devices/device-rules.js';
 
 export interface CopyPlan extends NewInstancePlan {
   readonly source: CopySource;
@@ -69,10 +70,11 @@ export class CopyPlanner {
     const draft: Draft = {
       ...{ project, profileProject, name, type, architecture, ephemeral, description, ...own },
       profiles: profileNames,
+      isRestore: source.snapshot !== undefined,
       expanded: expand(own, profiles),
     };
     const dependents = planDependentCopies(view, source, { project: project.name, nodeId: source.instance.nodeId, devices: own.devices });
-    this.planner.admit(view, draft, {
+    const outdated = this.planner.admit(view, draft, {
       volumes: dependents.map(({ to }) => to),
       stored: { ...source.instance.expandedConfig, ...from.config },
       knownDevices: { ...source.instance.expandedDevices, ...from.devices },
@@ -91,6 +93,7 @@ export class CopyPlanner {
     this.volumes.checkPool(volume.pool);
     const { config } = getStorageVolume(view, this.specs.volumeOf(source.instance));
     requireVolumeOptions(view, { project: project.name, pool: volume.pool, config });
+    reportOutdated(caller, name, outdated);
     return { ...plan, source, profiles };
   }
 }

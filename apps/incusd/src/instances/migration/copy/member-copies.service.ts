@@ -73,6 +73,6 @@ export class MemberCopies {
         certificate: this.certificate.certificate,
       },
     };
-    return this.sinks.begin(caller, arrival, known);
+    return this.sinks.begin(caller, arrival, found.snapshot === undefined ? known : { ...known, outdated: from.devices });
   }
 }

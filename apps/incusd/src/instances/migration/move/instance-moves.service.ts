@@ -7,7 +7,7 @@ import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { afterRestart } from '../../lifecycle/failed-restart.js';
 import { InstanceRelocator } from './instance-relocator.js';
 import { MoveChecks } from './move-checks.js';
-import type { MoveOptions } from './move-planner.js';
+import { type MoveOptions, MovePlanner } from './move-planner.js';
 import { MoveRestarts } from './move-restarts.js';
 import { TargetStart } from './target-start.js';
 
@@ -33,6 +33,7 @@ export class InstanceMoves implements InstanceMover {
   constructor(
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(MoveChecks) private readonly checks: MoveChecks,
+    @Inject(MovePlanner) private readonly planner: MovePlanner,
     @Inject(InstanceRelocator) private readonly relocator: InstanceRelocator,
     @Inject(MoveRestarts) private readonly restarts: MoveRestarts,
     @Inject(TargetStart) private readonly targetStart: TargetStart,
@@ -65,15 +66,19 @@ export class InstanceMoves implements InstanceMover {
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
       const instance = await this.checks.checkInTurn(given.id, target, options);
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
-      if (wasRunning) await this.restarts.stop(instance);
+      if (wasRunning) {
+        await this.planner.validate(instance, target, options);
+        await this.restarts.stop(instance);
+      }
       try {
         await this.runtime.recover(instance.id);
-        await this.relocator.relocate(caller, instance, target, options, signal);
+        const { unwanted } = await this.relocator.relocate(caller, instance, target, options, signal);
+        return { instance, wasRunning, unwanted };
       } catch (error) {
         throw wasRunning ? await afterRestart(error, this.restarts.startHere(caller, given.id, signal)) : error;
       }
-      return { instance, wasRunning };
     });
     if (moved.wasRunning) await this.targetStart.startOrTakeBack(caller, moved.instance, target, signal);
+    await this.targetStart.deleteSnapshots(moved.instance, target, moved.unwanted);
   }
 }

@@ -6,7 +6,7 @@ import type { Caller } from '../../../access/caller.js';
 import { LocalMove } from './local-move.js';
 import { MoveCleanup } from './move-cleanup.js';
 import { MoveDeparture } from './move-departure.js';
-import { type MoveOptions, MovePlanner } from './move-planner.js';
+import { type MoveOptions, MovePlanner, type PlannedMove } from './move-planner.js';
 import { MoveRecords } from './move-records.js';
 import type { Store } from '@incus/db/store/store.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
@@ -32,17 +32,21 @@ export class InstanceRelocator {
     target: NodeRecord,
     options: MoveOptions,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<PlannedMove> {
     const planned = await this.planner.plan(instance, target, options);
     if (caller !== undefined) this.store.readNow((view) => demandDependentMoves(view, caller, planned.plan.dependents));
     // Replication carries them to a different member, and has left this move to us.
     if (planned.route !== 'local' || planned.isLive)
       refuseDependentDisks(instance.devices, 'be moved like this', 'Stop it, and change only its member, or only its pool and project');
-    if (planned.route === 'local') return this.cleanup.afterLocalMove(planned, await this.local.run(caller, planned, signal));
+    if (planned.route === 'local') {
+      await this.cleanup.afterLocalMove(planned, await this.local.run(caller, planned, signal));
+      return planned;
+    }
     if (planned.route === 'rows-only') await this.records.handOver(caller, planned);
     const refusal = planned.route === 'rows-only' ? undefined : await this.departure.run(caller, planned, signal);
     await this.cleanup.afterDeparture(planned);
     if (refusal !== undefined)
       throw faultFrom(`The VM has moved to cluster member "${target.name}", but may still be paused there`, refusal);
+    return planned;
   }
 }

@@ -35,6 +35,8 @@ export interface PlannedMove {
   readonly isLive: boolean;
   /** The target sees the volume. */
   readonly isShared: boolean;
+  /** Snapshots that the move leaves out. A shared volume is not copied, so they arrive, and the target deletes them. */
+  readonly unwanted: readonly string[];
   readonly onProgress: (bytes: number) => void;
 }
 
@@ -52,17 +54,26 @@ export class MovePlanner {
 
   /** Must be called inside the instance's turn. @throws Fault */
   async plan(instance: InstanceRecord, target: NodeRecord, options: MoveOptions): Promise<PlannedMove> {
+    const wanted = await this.validate(instance, target, options);
+    const move: InstanceMove = { instanceId: instance.id, targetNodeId: target.id, token: randomUUID() };
+    const isInPlace = wanted.from.pool === wanted.to.pool && wanted.from.key === wanted.to.key;
+    const isLocal = target.id === this.thisMember.id;
+    const isShared = !isLocal && isInPlace && this.specs.isShared(instance);
+    const keepsSnapshots = isShared && options.instanceOnly === true;
+    const plan = keepsSnapshots ? await this.validate(instance, target, { ...options, instanceOnly: false }) : wanted;
+    const unwanted = keepsSnapshots ? plan.snapshots.map(({ name }) => name) : [];
+    const isLive = this.runtime.isRunning(instance.id);
+    if (isLive && !isLocal) await this.cpus.requireFit(instance, target);
+    const route = isLocal ? 'local' : isShared && !isLive ? 'rows-only' : 'transfer';
+    return { instance, plan, move, target, route, isLive, isShared, unwanted, onProgress: options.onProgress ?? (() => undefined) };
+  }
+
+  /** @throws Fault if the instance cannot be what the move makes of it */
+  async validate(instance: InstanceRecord, target: NodeRecord, options: MoveOptions): Promise<Relocation> {
     const plan = this.store.readNow((view) =>
       planRelocation(view, instance, this.specs.volumeOf(instance), { ...options, nodeId: target.id }, this.checks),
     );
     await this.checks.raw(plan.after, { config: instance.expandedConfig, devices: instance.expandedDevices });
-    const move: InstanceMove = { instanceId: instance.id, targetNodeId: target.id, token: randomUUID() };
-    const isInPlace = plan.from.pool === plan.to.pool && plan.from.key === plan.to.key;
-    const isLocal = target.id === this.thisMember.id;
-    const isShared = !isLocal && isInPlace && this.specs.isShared(instance);
-    const isLive = this.runtime.isRunning(instance.id);
-    if (isLive && !isLocal) await this.cpus.requireFit(instance, target);
-    const route = isLocal ? 'local' : isShared && !isLive ? 'rows-only' : 'transfer';
-    return { instance, plan, move, target, route, isLive, isShared, onProgress: options.onProgress ?? (() => undefined) };
+    return plan;
   }
 }

@@ -21,7 +21,7 @@ const START_MS = 600_000;
 
 type WayBack = Pick<InstancePost, 'refresh'>;
 
-/** Starts a moved instance on its new member, and moves it back if it does not start there. */
+/** Completes a move on the new member: starts the instance, or moves it back if it does not start there, and deletes unwanted snapshots. */
 @Injectable()
 export class TargetStart {
   constructor(
@@ -47,6 +47,19 @@ export class TargetStart {
       });
       throw error;
     });
+  }
+
+  /** The caller's right to move the instance without these snapshots has been checked. @throws Fault */
+  async deleteSnapshots(instance: InstanceRecord, target: NodeRecord, names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      const path = pathOf(instance, `/snapshots/${encodeURIComponent(name)}`);
+      await this.askFor(target, { method: 'DELETE', path }, undefined).catch((error: unknown) => {
+        throw faultFrom(
+          `Instance "${instance.name}" has moved to member "${target.name}", but still has snapshot "${name}". Delete it`,
+          error,
+        );
+      });
+    }
   }
 
   private async startThere(caller: Caller | undefined, id: number, target: NodeRecord): Promise<void> {

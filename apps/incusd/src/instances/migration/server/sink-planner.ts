@@ -20,6 +20,7 @@ import { withOwnIdentity } from '../../core/own-identity.js';
 import { requestedProfiles } from '../../core/requested-profiles.js';
 import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../../create/new-instance-planner.js';
 import { requireMovable } from '../live/live-moves.service.js';
+import { reportOutdated } from '../../devices/device-rules.js';
 
 /** Plans a new instance that arrives by migration. */
 @Injectable()
@@ -49,10 +50,11 @@ export class SinkPlanner {
         ...{ project, profileProject, name, type, ephemeral, description, ...own },
         architecture: architectureId(architectureName(post.architecture === '' ? architectureOfNode(process.arch) : post.architecture)),
         profiles: profileNames,
+        isRestore: known.outdated !== undefined,
         expanded: expand(own, profiles),
       };
       const { config: stored = {}, devices: knownDevices = {}, isArriving = false } = known;
-      this.planner.admit(view, draft, { stored, knownDevices, isArriving, trusted: own.config });
+      reportOutdated(caller, name, this.planner.admit(view, draft, { stored, knownDevices, isArriving, trusted: own.config }));
       return this.planner.plan(view, draft, arrivingConfig(own.config, post), own.config['volatile.uuid'] || randomUUID());
     });
     this.store.readNow((view) => demandReferences(view, caller, caller.project, plan.instance));

@@ -52,9 +52,7 @@ export class SinkTransfer {
     const profiles = this.store.readNow((view) => requestedProfiles(view, effectiveProject(view, project, 'profiles'), instance.profiles));
     for (const snapshot of snapshots) {
       await this.checks.raw(snapshot, { isArriving: true });
-      this.checks.instance(instance.type, { own: snapshot, expanded: expand(snapshot, profiles), name: instance.name }, project, {
-        isArriving: true,
-      });
+      this.checks.snapshot(instance.type, { own: snapshot, expanded: expand(snapshot, profiles), name: instance.name }, project);
     }
   }
 

@@ -1,0 +1,28 @@
+import { existsSync } from 'node:fs';
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { DiskVolumes, isVolumeDisk } from '@incus/db/repositories/admission/disk-volumes.js';
+import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
+import { unreached } from '@incus/db/repositories/admission/volume-claims.js';
+import type { View } from '@incus/db/store/store.js';
+import type { OutdatedDevice } from '../device-type.js';
+import { attachedDisks, isDiskRequired } from './disk-selectors.js';
+
+/** The attached disks whose volume or host path is gone. The start looks at host paths later, when it renders the disks. */
+export function outdatedDisks(view: View, instance: JudgedInstance): OutdatedDevice[] {
+  const volumes = new DiskVolumes(view);
+  return attachedDisks(instance.expandedDevices).flatMap(([name, disk]): OutdatedDevice[] => {
+    if (isVolumeDisk(disk))
+      return volumes.of(instance, disk) ? [] : [{ name, reason: unreached(volumes, instance, disk), blocksStart: isDiskRequired(disk) }];
+    const { source = '' } = disk;
+    if (!source.startsWith('/') || !isDiskRequired(disk) || existsSync(source)) return [];
+    return [{ name, reason: invalid(`Missing source path ${quote(source)}. Create it, or remove the disk`), blocksStart: false }];
+  });
+}
+
+/** For a restored disk whose volume's name has been reused. Its owner may have restored the data there, so the instance can start. */
+export const replacedVolume = (disk: string, volume: string): OutdatedDevice => ({
+  name: disk,
+  reason: invalid(`Volume ${quote(volume)} is newer than this configuration, and only has the same name. Detach it if it is unrelated`),
+  blocksStart: false,
+});

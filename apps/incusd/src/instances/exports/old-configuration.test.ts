@@ -1,0 +1,129 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { Operation } from '@incus/api/server/operation.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+
+const VOLUMES = 'storage-pools/pool/volumes/custom';
+
+let slice: DaemonSlice;
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+});
+afterAll(() => slice.dispose());
+
+/** @returns The error and the warning, whether the reply or its operation has them. */
+async function attempt(...[method, path, body, headers]: Parameters<DaemonSlice['ask']>): Promise<{ error: string; warning: string }> {
+  const answer = await slice.ask(method, `/1.0/${path}`, body, headers);
+  const warning = decodeURIComponent(String(answer.headers['x-incus-warning'] ?? ''));
+  if (answer.status !== 202) return { error: answer.error, warning };
+  const error = await slice.outcome(answer);
+  const { metadata } = await slice.ok<Operation>('GET', answer.operation);
+  return { error, warning: warning || ((metadata?.['x_warning'] as string | undefined) ?? '') };
+}
+
+async function must(...request: Parameters<typeof attempt>): Promise<string> {
+  const { error, warning } = await attempt(...request);
+  expect(error).toBe('');
+  return warning;
+}
+
+const network = (name: string, address = 'none') =>
+  must('POST', 'networks', { name, config: { 'ipv4.address': address, 'ipv6.address': 'none' } });
+const disk = (source: string) => ({ type: 'disk', pool: 'pool', source, path: '/data' });
+const show = (name: string): Promise<Instance> => slice.ok('GET', `/1.0/instances/${name}`);
+const start = async (name: string): Promise<string> => (await attempt('PUT', `instances/${name}/state`, { action: 'start' })).error;
+const setDevices = async (name: string, devices: DevicesMap) => must('PUT', `instances/${name}`, { ...(await show(name)), devices });
+const restore = (name: string) => attempt('PUT', `instances/${name}`, { restore: 's' });
+const importAs = (name: string, file: Buffer, project = 'default') =>
+  attempt('POST', `instances?project=${project}`, file, { 'content-type': 'application/octet-stream', 'x-incus-name': name });
+
+async function createWithSnapshot(name: string, devices: DevicesMap, profiles = ['default']): Promise<void> {
+  await must('POST', 'instances', { name, source: { type: 'none' }, devices, profiles });
+  await must('POST', `instances/${name}/snapshots`, { name: 's' });
+}
+
+async function exportAndDelete(name: string): Promise<Buffer> {
+  await must('POST', `instances/${name}/backups`, { name: 'b' });
+  const file = readFileSync(join(slice.dir, 'backups', 'instances', name, 'b'));
+  await must('DELETE', `instances/${name}`);
+  return file;
+}
+
+test('a snapshot and an export follow a renamed volume, network, ACL and profile, although their names are reused', async () => {
+  const create = async (): Promise<void> => {
+    await must('POST', VOLUMES, { name: 'v1' });
+    await network('n1');
+    await must('POST', 'network-acls', { name: 'a1' });
+  };
+  await create();
+  await must('POST', 'profiles', { name: 'p1' });
+  const devices = { data: disk('v1/dir'), eth0: { type: 'nic', network: 'n1', 'security.acls': 'a1' } };
+  await createWithSnapshot('exported', devices, ['default', 'p1']);
+  const file = await exportAndDelete('exported');
+  await createWithSnapshot('kept', devices);
+  await setDevices('kept', {});
+  for (const path of [`${VOLUMES}/v`, 'networks/n', 'network-acls/a', 'profiles/p'])
+    await must('POST', `${path}1`, { name: `${path.at(-1)}2` });
+  await create();
+
+  expect([await restore('kept'), await importAs('imported', file)]).toEqual([0, 1].map(() => ({ error: '', warning: '' })));
+  const renamed = { data: disk('v2/dir'), eth0: { type: 'nic', network: 'n2', 'security.acls': 'a2' } };
+  expect((await show('kept')).devices).toEqual(renamed);
+  expect(await show('imported')).toMatchObject({ devices: renamed, profiles: ['default', 'p2'] });
+});
+
+test('an export imports although its snapshot names a deleted network and volume, and each device can be repaired separately', async () => {
+  await network('gone');
+  await must('POST', VOLUMES, { name: 'gone' });
+  const nic = { type: 'nic', network: 'gone' };
+  await createWithSnapshot('old', { eth0: nic, data: disk('gone') });
+  await setDevices('old', {});
+  for (const path of ['networks', VOLUMES]) await must('DELETE', `${path}/gone`);
+  expect(await importAs('old', await exportAndDelete('old'))).toEqual({ error: '', warning: '' });
+
+  expect(await start('old')).toBe('');
+  expect((await restore('old')).error).toContain('could not start from snapshot "s". Stop it');
+  await must('PUT', 'instances/old/state', { action: 'stop', force: true });
+  expect(await restore('old')).toEqual({
+    error: '',
+    warning: expect.stringMatching(/"data".*no volume "gone".*\n.*"eth0".*Network not found/),
+  });
+  expect(await must('POST', 'instances', { name: 'clone', source: { type: 'copy', source: 'old/s' } })).toContain('"eth0"');
+  await must('DELETE', 'instances/clone');
+  expect(await start('old')).toContain('Failed start validation for device "data"');
+  await setDevices('old', { eth0: nic });
+  expect(await start('old')).toContain('Failed start validation for device "eth0"');
+  expect((await attempt('PATCH', 'instances/old', { devices: { eth1: nic } })).error).toContain('Network not found');
+  await network('gone');
+  expect(await start('old')).toBe('');
+});
+
+test('an address outside the new subnet is restored and reported, and refuses the start', async () => {
+  await network('moved', '10.77.0.1/24');
+  await createWithSnapshot('fixed', { eth0: { type: 'nic', network: 'moved', 'ipv4.address': '10.77.0.9' } });
+  const file = await exportAndDelete('fixed');
+  await must('PATCH', 'networks/moved', { config: { 'ipv4.address': '10.78.0.1/24' } });
+  expect(await importAs('fixed', file)).toEqual({ error: '', warning: expect.stringContaining('not within network "moved" subnet') });
+  expect(await start('fixed')).toContain('not within network "moved" subnet');
+});
+
+test('a new volume under the name of a deleted one is reported, and restrictions apply to a missing network', async () => {
+  await must('POST', VOLUMES, { name: 'reused' });
+  await network('secret');
+  await createWithSnapshot('user', { data: disk('reused'), eth0: { type: 'nic', network: 'secret' } });
+  const file = await exportAndDelete('user');
+  for (const path of [`${VOLUMES}/reused`, 'networks/secret']) await must('DELETE', path);
+  await must('POST', VOLUMES, { name: 'reused' });
+  expect((await importAs('user', file)).warning).toContain('Volume "reused" is newer than this configuration');
+  const config = {
+    restricted: 'true',
+    'restricted.snapshots': 'allow',
+    'restricted.networks.access': 'other',
+  };
+  await must('POST', 'projects', { name: 'tenant', config });
+  expect((await importAs('user', file, 'tenant')).error).toMatch(/not allowed|forbidden/i);
+});

@@ -1,0 +1,128 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
+import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
+import type { StorageVolumePost, StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { volumeBackups } from '@incus/db/repositories/storage/exports.repository.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { deleteVolumeSnapshot, listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
+import {
+  moveStorageVolume,
+  type StorageVolumeRecord,
+  updateStorageVolume,
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { demandInProject } from '../../access/authorizer.js';
+import { type Caller, link } from '../../access/caller.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import type { Operation } from '../../operations/operation.js';
+import { OperationsService } from '../../operations/operations.service.js';
+import { StoreOf } from '../../store.port.js';
+import { refuseDependent } from '../core/dependent-rules.js';
+import { addressOf, type NamedVolume, requireCustom } from '../core/volume-names.js';
+import { volumeEvent } from '../custom-volumes/custom-volumes.js';
+import { type VolumeMovePlan, VolumeMovePlanner } from '../volume-copies/volume-move-planner.js';
+import { VolumeMoveService } from '../volume-copies/volume-move.service.js';
+import { MemberVolumeCopies, pathOf, type Source } from './member-volume-copies.js';
+import type { IncomingMove } from './volume-sink.service.js';
+
+/** Moves a custom volume to a member. One transaction gives that member the volume's row, so the volume keeps its ID and its users. */
+@Injectable()
+export class MemberVolumeMoves {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(MemberVolumeCopies) private readonly copies: MemberVolumeCopies,
+    @Inject(VolumeMovePlanner) private readonly planner: VolumeMovePlanner,
+    @Inject(VolumeMoveService) private readonly local: VolumeMoveService,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+    @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** @param target The member. The router sends a request about a volume in a shared pool to its holder instead. @throws Fault */
+  async move(caller: Caller, named: NamedVolume, given: StorageVolumePost, target: string): Promise<Operation> {
+    requireCustom(named);
+    const post = { ...given, name: given.name || named.name, pool: given.pool || named.pool };
+    const begin = (run: () => Promise<void>): Operation =>
+      this.operations.begin(caller, {
+        description: 'Migrating storage volume',
+        project: caller.project,
+        resources: { storage_volumes: [link(caller.project, ...addressOf(named))] },
+        run,
+      });
+    const source = await this.store.read((view) => this.copies.find(view, caller, caller.project, named, post.source.location));
+    const isShared = this.store.readNow((view) => sharedDriverOf(view, post.pool)) !== undefined;
+    if (source !== undefined) {
+      const plan = await this.plan(caller, source, post);
+      return begin(() => this.take(caller, source, plan, post));
+    }
+    if (target !== this.thisMember.name && !isShared) return begin(await this.passOn(caller, named, post, target));
+    if (post.name === named.name && post.pool === named.pool && !post.project)
+      throw invalid(
+        isShared
+          ? `Volume ${quote(named.name)} needs no move: every member reaches pool ${quote(post.pool)}`
+          : "Target must be different than storage volumes' current location",
+      );
+    return (await this.local.post(caller, named, post)) ?? begin(() => Promise.resolve());
+  }
+
+  private async passOn(caller: Caller, named: NamedVolume, body: StorageVolumePost, target: string): Promise<() => Promise<void>> {
+    const node = this.store.readNow((view) => getNode(view, target));
+    const path = `/1.0/${addressOf(named).map(encodeURIComponent).join('/')}?${new URLSearchParams({ project: caller.project, target })}`;
+    const begun = await this.peers.ask<OperationRecord>(node, { method: 'POST', path, body }, caller);
+    return () => this.peers.ended(node, begun, caller);
+  }
+
+  private plan(caller: Caller, { volume, node }: Source, post: StorageVolumePost): Promise<VolumeMovePlan> {
+    if (post.project) this.peers.gate.require('wholeChanges', 'change the member and the project of a volume in one request');
+    else demandInProject(caller, 'can_create_storage_volumes', volume.project);
+    return this.store.read((view) => {
+      requireMovable(view, volume);
+      if (!this.peers.gate.hasOn(node, 'wholeChanges') && customVolumeUsers(view, volume).length > 0)
+        throw invalid(`Volume ${quote(volume.name)} is still in use. Detach it, or upgrade member ${quote(node.name)} first`);
+      return this.planner.planTo(view, caller, volume, post);
+    });
+  }
+
+  /** A member of release 0.2.0 can only send a copy, and then delete the volume. */
+  private async take(caller: Caller, source: Source, plan: VolumeMovePlan, post: StorageVolumePost): Promise<void> {
+    const { volume, node } = source;
+    const move = this.peers.gate.hasOn(node, 'wholeChanges') ? this.incoming(caller, plan, post.volume_only) : undefined;
+    const whole = { ...post.source, name: volume.name, volume_only: post.volume_only, refresh: false };
+    const copy: StorageVolumesPost = { name: plan.to.name, type: 'custom', content_type: '', config: {}, description: '', source: whole };
+    const { arrival, sourceEnded } = await this.copies.pull(caller, source, plan.to.pool, copy, move);
+    await arrival.done;
+    if (arrival.failure !== undefined) throw faultFrom(`Failed to move volume ${quote(volume.name)}`, arrival.failure);
+    const removal = move === undefined ? this.peers.ask(node, { method: 'DELETE', path: pathOf(source) }, caller) : sourceEnded();
+    await removal.catch((error: unknown) => {
+      throw faultFrom(`Volume ${quote(volume.name)} has arrived, but member ${quote(node.name)} still has its former data`, error);
+    });
+  }
+
+  private incoming(caller: Caller, plan: VolumeMovePlan, dropsSnapshots: boolean): IncomingMove {
+    const { from, to } = plan;
+    return {
+      to,
+      rows: (config, arrived) => async (tx) => {
+        const { id, description } = this.planner.recheck(tx, plan);
+        requireMovable(tx, from);
+        const snapshots = listVolumeSnapshots(tx, id);
+        if (dropsSnapshots) for (const snapshot of snapshots) await deleteVolumeSnapshot(tx, snapshot.id);
+        else if (snapshots.map(({ name }) => name).join('/') !== arrived.map(({ name }) => name).join('/'))
+          throw conflict('The volume was changed during the request; try again');
+        await moveStorageVolume(tx, id, to);
+        await updateStorageVolume(tx, id, { description, config });
+        tx.emit(volumeEvent(caller, 'storage-volume-created', to, { type: 'custom' }));
+        tx.emit(volumeEvent(caller, 'storage-volume-deleted', from));
+      },
+    };
+  }
+}
+
+function requireMovable(view: View, volume: StorageVolumeRecord): void {
+  refuseDependent(view, volume, 'Direct moves to a different member are');
+  if (volumeBackups.list(view, volume.id).length > 0) throw invalid('Volumes with backups cannot be moved to a different member');
+}

@@ -1,0 +1,82 @@
+/** The instances, profiles and snapshots whose own disks name a custom volume. Members may each have a volume of one name. */
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import type { Tx, View } from '../../store/store.js';
+import {
+  type DeviceTable,
+  DiskVolumes,
+  holdersOf,
+  namesVolume,
+  ownersOfSource,
+  sourceRange,
+  volumeDisks,
+  type VolumeName,
+  withVolume,
+} from '../admission/disk-volumes.js';
+import { devicesJson, parseDevices, replaceDevices } from '../core/config-rows.js';
+import { membersOfVolume, type StorageVolumeRecord } from './storage-volume-rows.js';
+
+/** An instance or profile with disk devices that attach a custom volume. */
+export interface VolumeUser {
+  readonly kind: 'instances' | 'profiles';
+  readonly project: string;
+  readonly name: string;
+}
+
+interface DiskOwnerRow {
+  readonly id: number;
+  readonly project: string;
+  readonly name: string;
+  /** Null for a profile. */
+  readonly nodeId: number | null;
+  readonly devices: DevicesMap;
+}
+
+/** In `from`, `o` is the owner of the devices, and `i` has the project. */
+const TABLES = {
+  instances: { one: 'instance', node: 'i.node_id', from: 'instances o JOIN instances i ON i.id = o.id' },
+  profiles: { one: 'profile', node: 'NULL', from: 'profiles o JOIN profiles i ON i.id = o.id' },
+  instances_snapshots: {
+    one: 'instance_snapshot',
+    node: 'i.node_id',
+    from: 'instances_snapshots o JOIN instances i ON i.id = o.instance_id',
+  },
+} as const;
+
+function usersIn(view: View, table: DeviceTable, volume: StorageVolumeRecord): DiskOwnerRow[] {
+  const { one, node, from } = TABLES[table];
+  const rows = view.all<Omit<DiskOwnerRow, 'devices'> & { readonly devices: string }>(
+    `SELECT o.id, o.name, pr.name AS project, ${node} AS nodeId, ${devicesJson(table, `${one}_id`, `${one}_device_id`, 'o.id')} AS devices
+     FROM ${from} JOIN projects pr ON pr.id = i.project_id WHERE o.id IN (${ownersOfSource(table)}) ORDER BY pr.name, o.name, o.id`,
+    ...sourceRange(volume.name),
+  );
+  const volumes = new DiskVolumes(view);
+  return rows
+    .map((row) => ({ ...row, devices: parseDevices(row.devices) }))
+    .filter(({ id, project, nodeId, devices }) => {
+      const [, disk] = volumeDisks(devices).find(([, device]) => namesVolume(device, volume)) ?? [];
+      if (disk === undefined || volumes.nameIn({ project }, disk).project !== volume.project) return false;
+      return nodeId === null ? isMeantByProfile(view, id, volume) : volumes.meantBy({ project, nodeId }, disk)?.id === volume.id;
+    });
+}
+
+/** Of several volumes with one name, a profile means those that its instances get. */
+function isMeantByProfile(view: View, profileId: number, volume: StorageVolumeRecord): boolean {
+  if (membersOfVolume(view, volume).length < 2) return true;
+  const uses = (id = 0): boolean =>
+    view.get('SELECT 1 FROM instances_profiles WHERE instance_id = ? AND profile_id = ?', id, profileId) !== undefined;
+  return holdersOf(view, volume).some(({ id }) => uses(id));
+}
+
+export const customVolumeUsers = (view: View, volume: StorageVolumeRecord): VolumeUser[] =>
+  (['instances', 'profiles'] as const).flatMap((kind) => usersIn(view, kind, volume).map(({ project, name }) => ({ kind, project, name })));
+
+/** Gives the disks that name a volume its new pool and name. Call it before the volume's row changes. */
+export function followVolume(tx: Tx, volume: StorageVolumeRecord, to: Pick<VolumeName, 'pool' | 'name'>): void {
+  for (const table of ['instances_snapshots', 'profiles', 'instances'] as const)
+    for (const { id, devices } of usersIn(tx, table, volume)) {
+      const disks = volumeDisks(devices).filter(([, disk]) => namesVolume(disk, volume));
+      const moved = Object.fromEntries(disks.map(([name, disk]) => [name, withVolume(disk, to)]));
+      const { one } = TABLES[table];
+      replaceDevices(tx, { prefix: table, owner: `${one}_id`, deviceColumn: `${one}_device_id`, id }, { ...devices, ...moved });
+    }
+}
