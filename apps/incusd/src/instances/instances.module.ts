@@ -107,6 +107,7 @@ import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
 import { MigrationSinkService } from './migration/server/migration-sink.service.js';
 import { SinkCreation } from './migration/server/sink-creation.js';
 import { SinkPlanner } from './migration/server/sink-planner.js';
+import { RefreshPlanner } from './migration/refresh/refresh-planner.js';
 import { SinkRefresh } from './migration/server/sink-refresh.js';
 import { SinkTransfer } from './migration/server/sink-transfer.js';
 import { SourceOffers } from './migration/server/source-offers.js';
@@ -248,6 +249,7 @@ import { InstanceHandlers } from './startup/instance-handlers.js';
     TargetStart,
     InstancePostService,
     InstanceRefresh,
+    RefreshPlanner,
     InstanceRebuildService,
     RebuildPlanner,
     ImageUpdates,

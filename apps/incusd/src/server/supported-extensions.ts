@@ -449,7 +449,10 @@ const SUPPORTED: ReadonlySet<string> = new Set([
 export const supportedExtensions = (gate?: Pick<VersionGate, 'has'>): readonly string[] =>
   (gate?.has('backupExtensions') === false ? LIST.filter((name) => !OF_BACKUPS.includes(name)) : LIST)
     .filter((name) => name !== 'cluster_internal_custom_volume_copy' || gate?.has('memberVolumeCopies') !== false)
-    .filter((name) => !name.startsWith('storage_bucket') || gate?.has('storageBuckets') !== false);
+    .filter((name) => !name.startsWith('storage_bucket') || gate?.has('storageBuckets') !== false)
+    .filter((name) => !OF_WHOLE_CHANGES.includes(name) || gate?.has('wholeChanges') !== false);
+
+const OF_WHOLE_CHANGES: readonly string[] = ['x_refresh_config', 'x_volume_moves', 'x_backup_restore_overrides'];
 
 const OF_BACKUPS: readonly string[] = ['backup_s3_upload', 'snapshot_manual_expiry', 'backup_override_config', 'direct_backup'];
 
@@ -612,6 +615,12 @@ const OWN: readonly string[] = [
   'x_backup_repositories',
   // `/1.0/x-replication`, and the keys `replication.*`.
   'x_replication',
+  // `x_refresh_config` in the source of an instance: a refresh replaces files and configuration in one operation.
+  'x_refresh_config',
+  // The move of a custom volume to a different member keeps its identity, and may also change its pool, project and name.
+  'x_volume_moves',
+  // `config` and `devices` in the restore of a backup.
+  'x_backup_restore_overrides',
 ];
 
 const LIST: readonly string[] = [...API_EXTENSIONS.filter((name) => SUPPORTED.has(name)), ...LATER, ...OWN];

@@ -54,6 +54,7 @@ export const instanceSourceFields = {
   instance_only: flag,
   refresh: flag,
   refresh_exclude_older: flag,
+  x_refresh_config: flag,
   project: text,
   allow_inconsistent: flag,
 } satisfies Shape<InstanceSource>;

@@ -92,6 +92,8 @@ export interface InstanceSource {
   instance_only?: boolean;
   refresh?: boolean;
   refresh_exclude_older?: boolean;
+  /** A refresh also gives the instance the keys, devices and profiles of this request, in the same change as its files. */
+  x_refresh_config?: boolean;
   project?: string;
   allow_inconsistent: boolean;
 }

@@ -197,7 +197,9 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
   const wasRunning = instance.status_code === StatusCode.Running;
   const put = { ...request(instance, copying), stateful: instance.stateful, description: instance.description };
   const live = options.live && wasRunning;
+  const isOneOperation = options.refresh && (await target.hasExtension('x_refresh_config'));
   const common = {
+    ...(isOneOperation ? { x_refresh_config: true } : {}),
     live,
     instance_only: options['instance-only'],
     refresh: options.refresh,
@@ -232,7 +234,7 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
     });
   }
   progress.done();
-  if (options.refresh) await refreshDefinition(cli, copying, put);
+  if (options.refresh && !isOneOperation) await refreshDefinition(cli, copying, put);
   // With its memory, an instance is started by the server that receives it.
   if (options.move && wasRunning && !options.live) {
     await (
@@ -246,7 +248,7 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
   }
 }
 
-/** An incremental copy moves data only; options and devices are brought up to date afterwards. */
+/** On an older or a stock server, a refresh moves only data. Options and devices are brought up to date afterwards. */
 async function refreshDefinition(cli: Cli, { target, to }: Copy, put: InstancePut & { name: string }): Promise<void> {
   let current: Instance;
   let etag: string;
@@ -258,9 +260,9 @@ async function refreshDefinition(cli: Cli, { target, to }: Copy, put: InstancePu
     });
   }
   const { 'volatile.idmap.next': _, ...others } = put.config;
-  const map = current.config['volatile.idmap.next'];
-  // Virtual machines have none.
-  const config = map === undefined ? others : { ...others, 'volatile.idmap.next': map };
+  // The server refuses to drop an ID map, which a source that never ran does not have.
+  const maps = Object.entries(current.config).filter(([key]) => key.startsWith('volatile.idmap.'));
+  const config = { ...Object.fromEntries(maps), ...others };
   const devices = { ...put.devices };
   const root = rootDiskName(devices);
   if (root !== undefined && root === rootDiskName(current.devices))

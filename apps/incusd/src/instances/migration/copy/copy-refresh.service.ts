@@ -17,6 +17,7 @@ import { copiesSnapshots, type CopySource, findSource, sourceNameOf } from './co
 import { VolumeCopier } from './volume-copier.js';
 import { resourcesOf } from '../../core/instance-resources.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
+import { RefreshPlanner } from '../refresh/refresh-planner.js';
 
 /** `incus copy --refresh` within this member: an existing instance gets the source's current files and snapshots. */
 @Injectable()
@@ -25,6 +26,7 @@ export class CopyRefresh {
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstanceRefresh) private readonly refresh: InstanceRefresh,
+    @Inject(RefreshPlanner) private readonly planner: RefreshPlanner,
     @Inject(VolumeCopier) private readonly copier: VolumeCopier,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -59,6 +61,7 @@ export class CopyRefresh {
 
   private async carryOut(caller: Caller, post: InstancesPost, id: number, source: CopySource, signal: AbortSignal): Promise<void> {
     const target = this.refresh.target(id);
+    const plan = await this.planner.plan(caller, target, post, source.instance.type);
     const withSnapshots = copiesSnapshots(post, source);
     const all = withSnapshots ? this.copier.snapshotsOf(source) : [];
     const missing = withSnapshots ? await this.refresh.clear(caller, target, all, post.source.refresh_exclude_older === true) : [];
@@ -70,6 +73,6 @@ export class CopyRefresh {
         volume: described.get(snapshot.name) ?? { description: '', config: {} },
       }));
     const what = { source, snapshots: missing, allowInconsistent: post.source.allow_inconsistent };
-    await this.refresh.replace(caller, target, arriving, () => this.copier.replace(caller, what, target, signal));
+    await this.refresh.replace(caller, plan, arriving, () => this.copier.replace(caller, what, target, signal));
   }
 }

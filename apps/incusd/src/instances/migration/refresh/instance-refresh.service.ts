@@ -12,6 +12,7 @@ import {
   type InstanceRecord,
   patchInstanceConfig,
   setInstanceStateful,
+  updateInstance,
 } from '@incus/db/repositories/instances/instances.repository.js';
 import { insertVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
@@ -33,6 +34,11 @@ import { DiskSizes } from '../../guest/disk-sizes.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 import { ChangeRunner } from '../../../changes/change-runner.js';
 import type { JournalRecord } from '../../../changes/records.js';
+import type { Undo } from '@incus/base/undo.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { LiveUpdate } from '../../update/live-update.service.js';
+import type { RefreshPlan } from './refresh-planner.js';
 
 /** A snapshot that a refreshed instance gets. */
 export interface ArrivingSnapshot {
@@ -41,7 +47,7 @@ export interface ArrivingSnapshot {
 }
 
 /**
- * Gives an instance the current files and snapshots of a source; its configuration stays. As in a snapshot restore, the old files are
+ * Gives an instance the current files and snapshots of a source, and the configuration of its plan. As in a snapshot restore, the old files are
  * kept until the rows are committed. `clear` and `replace` must be called inside the instance's turn.
  */
 @Injectable()
@@ -55,6 +61,7 @@ export class InstanceRefresh {
     @Inject(InstanceSnapshotKind) private readonly kind: InstanceSnapshotKind,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
     @Inject(DiskSizes) private readonly sizes: DiskSizes,
+    @Inject(LiveUpdate) private readonly live: LiveUpdate,
   ) {}
 
   /** Reads the instance again. @throws Fault `invalid` if it runs */
@@ -84,30 +91,44 @@ export class InstanceRefresh {
   /** @param receive Puts the new files and snapshots in place, as `ReceiveOrder.refresh` says; undoes itself on failure. */
   async replace(
     caller: Caller,
-    instance: InstanceRecord,
+    { instance, refreshed, keys }: RefreshPlan,
     arriving: readonly ArrivingSnapshot[],
     receive: () => Promise<void>,
   ): Promise<void> {
     const volume = this.specs.volumeOf(instance);
+    const after = refreshed ?? instance;
     const generation = randomUUID();
     const records: JournalRecord[] = [
       { kind: 'instance-restore', volume, generation },
       ...arriving.map(({ row }) => ({ kind: 'instance-snapshot', volume, snapshot: row.name }) as const),
     ];
     const rows = async (tx: Tx): Promise<void> => {
-      patchInstanceConfig(tx, instance.id, { 'volatile.uuid.generation': generation });
+      if (refreshed !== undefined) await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), refreshed);
+      patchInstanceConfig(tx, instance.id, { ...keys, 'volatile.uuid.generation': generation });
       // The saved state belongs to the replaced disk.
       await setInstanceStateful(tx, instance.id, false);
       const { id: volumeId } = getStorageVolume(tx, volume);
       for (const { row, volume: described } of arriving) {
         if (findInstanceSnapshot(tx, instance.id, row.name) !== undefined) continue;
-        await insertInstanceSnapshot(tx, { ...row, instanceId: instance.id, config: adoptedConfig(row.config, instance.config) });
+        await insertInstanceSnapshot(tx, { ...row, instanceId: instance.id, config: adoptedConfig(row.config, after.config) });
         await insertVolumeSnapshot(tx, { volumeId, name: row.name, ...described, createdAt: row.createdAt, expiresAt: undefined });
         tx.emit(snapshotEvent(caller, 'instance-snapshot-created', instance, row.name));
       }
       tx.emit(eventOf(caller, 'instance-updated', instance));
     };
-    await this.changes.run([{ records, apply: receive, rows }, { apply: () => this.snapshots.requireCountedSize(volume) }]);
+    // The disk of a VM arrives with the size of its source.
+    const keepsSize = !INSTANCE_TYPES[instance.type].sharesKernel;
+    const applyDevices = async (undo: Undo): Promise<void> => {
+      if (refreshed === undefined) return;
+      await this.live.apply(instance, refreshed, { keepsSize });
+      undo.add('restore the previous NICs', () => this.live.apply(refreshed, instance, { keepsSize }));
+    };
+    const resize = async (undo: Undo): Promise<void> => {
+      if (keepsSize) await this.live.resizeRoot(instance, after, undo);
+      await this.snapshots.requireCountedSize(this.specs.volumeOf(after));
+    };
+    await this.changes.run([{ apply: applyDevices }, { records, apply: receive, rows }, { apply: resize }]);
     await this.sizes.reconcileRoot(instance.id, { overrides: true });
+    if (refreshed !== undefined) await this.live.reattach(instance, refreshed);
   }
 }

@@ -12,13 +12,15 @@ import { SpecBuilder } from '../../spec/spec-builder.js';
 import { checkLiveOffer } from '../live/live-offer.js';
 import { type ArrivingSnapshot, InstanceRefresh } from '../refresh/instance-refresh.service.js';
 import { type SinkSteps, SinkTransfer } from './sink-transfer.js';
+import { RefreshPlanner } from '../refresh/refresh-planner.js';
 
-/** Receives a migration into an existing instance, which gets new files and snapshots and keeps its configuration. */
+/** Receives a migration into an existing instance, which gets new files and snapshots. */
 @Injectable()
 export class SinkRefresh {
   constructor(
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstanceRefresh) private readonly refresh: InstanceRefresh,
+    @Inject(RefreshPlanner) private readonly planner: RefreshPlanner,
     @Inject(SinkTransfer) private readonly transfer: SinkTransfer,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(IdMaps) private readonly idMaps: IdMaps,
@@ -44,6 +46,7 @@ export class SinkRefresh {
     signal: AbortSignal,
   ): Promise<void> {
     const instance = this.refresh.target(id);
+    const plan = await this.planner.plan(caller, instance, post, post.type);
     const volume = this.specs.volumeOf(instance);
     const offer = await peer.receiveHeader();
     checkLiveOffer(peer, offer, undefined);
@@ -56,6 +59,6 @@ export class SinkRefresh {
     const agreed = await this.transfer.agree(peer, offer, volume, { snapshots, refresh: true, withSnapshots });
     const arriving = snapshots.map((row): ArrivingSnapshot => ({ row, volume: this.transfer.describe(volume, agreed, row.name) }));
     const how = { ownerUid: this.idMaps.rootUid(instance.type, instance.expandedConfig), operation, signal };
-    await this.refresh.replace(caller, instance, arriving, () => this.transfer.receive(peer, volume, agreed, how));
+    await this.refresh.replace(caller, plan, arriving, () => this.transfer.receive(peer, volume, agreed, how));
   }
 }
