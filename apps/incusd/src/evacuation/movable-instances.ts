@@ -122,7 +122,7 @@ export class MovableInstances {
       location: record.location,
       policy: (config['cluster.evacuate'] as EvacuationMode | undefined) ?? 'auto',
       bound: boundDevice(view, devices),
-      isOnSharedStorage: isOnSharedStorage(view, record),
+      isOnSharedStorage: hasSharedRoot(view, record) && dependentDisks(record.devices).length === 0,
       isRunning,
       canMoveLive:
         isRunning &&
@@ -149,16 +149,16 @@ export class MovableInstances {
 
 const UP: ReadonlySet<number> = new Set([StatusCode.Running, StatusCode.Ready, StatusCode.Frozen]);
 
-function isOnSharedStorage(view: View, { nodeId, devices, expandedDevices }: InstanceRecord): boolean {
+function hasSharedRoot(view: View, { nodeId, expandedDevices }: InstanceRecord): boolean {
   const pool = findStoragePool(view, nodeId, Object.values(expandedDevices).find(isRootDisk)?.['pool'] ?? '');
-  return pool !== undefined && isSharedPool(pool) && dependentDisks(devices).length === 0;
+  return pool !== undefined && isSharedPool(pool);
 }
 
 /** No kind of move takes a local volume along with an instance on shared storage, whatever its `cluster.evacuate` says. */
 function limitsOfLocalVolumes(view: View, instance: InstanceRecord): Pick<Wish, 'unfit'> {
   const volumes = new DiskVolumes(view);
   const [, disk] = volumeDisks(instance.expandedDevices).find(([, one]) => !canFollow(view, one) && volumes.of(instance, one)) ?? [];
-  if (disk === undefined || !isOnSharedStorage(view, instance)) return {};
+  if (disk === undefined || !hasSharedRoot(view, instance)) return {};
   const others = listNodes(view).filter(({ id }) => id !== instance.nodeId);
   return { unfit: new Map(others.map(({ name }) => [name, `does not have its volume ${JSON.stringify(volumeNameOf(disk))}`])) };
 }
