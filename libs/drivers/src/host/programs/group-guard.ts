@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
+import { isGroup } from './process-group.js';
 
 /** Each line lists all groups. At the end of its input it ends those of the last line, as the broker does. */
 const SCRIPT = `while read -r line; do groups=$line; done
@@ -18,6 +19,7 @@ export class GroupGuard {
   private shell: Socket | undefined;
 
   add(leader: number): void {
+    if (!isGroup(leader)) return;
     this.shell ??= this.spawnShell();
     this.groups.add(leader);
     this.report();

@@ -4,8 +4,12 @@ import { readdir, readFile } from 'node:fs/promises';
 /** The deadline is checked in this many steps, so a program is killed at most a quarter of it late. */
 const CHECKS = 4;
 
+/** To `kill`, group 0 is that of the caller, and group 1 is every process. */
+export const isGroup = (leader: number): boolean => leader > 1;
+
 /** Does nothing if the group is empty. */
 export function killGroup(leader: number): void {
+  if (!isGroup(leader)) return;
   try {
     process.kill(-leader, 'SIGKILL');
   } catch (error) {
