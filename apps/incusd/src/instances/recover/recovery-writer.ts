@@ -109,7 +109,7 @@ export class RecoveryWriter {
       view,
       this.checks,
       { ...judged, ...layered(own, expanded) },
-      { stored, knownDevices: expanded.devices, isArriving: true, isRestore: true, together: [] },
+      { stored, knownDevices: expanded.devices, isArriving: true, together: [] },
     );
     const instance: NewInstance = {
       ...{ ...judged, ...own, project, profileProject },
@@ -118,7 +118,6 @@ export class RecoveryWriter {
       description: container.description,
       createdAt: container.createdAt ?? new Date().toISOString(),
       profiles: container.profiles,
-      isRestore: true,
     };
     return { pool, found, instance, profiles, spareUuid: randomUUID() };
   }
