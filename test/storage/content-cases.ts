@@ -23,7 +23,7 @@ type BringsNoFiles =
   | `pools.${string}`
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
-  | `volumes.${'surrender' | 'empty' | 'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
+  | `volumes.${'surrender' | 'flush' | 'empty' | 'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
   | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture' | 'mark'}`
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 

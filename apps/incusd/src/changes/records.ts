@@ -29,7 +29,7 @@ export type GatewayChange =
   | { readonly change: 'quota'; readonly id: number }
   | { readonly change: 'key'; readonly id: number; readonly key: string; readonly accessKey: string | undefined };
 
-interface Fields {
+export interface RecordFields {
   /** `instanceId` is known in a deletion, and is not stored. */
   'instance-creation': { readonly volume: RootVolume; readonly instanceId?: number };
   'instance-rename': { readonly volume: RootVolume; readonly newName: string };
@@ -57,8 +57,8 @@ interface Fields {
   'gateway-change': { readonly bucket: Place; readonly change: GatewayChange };
 }
 
-export type RecordKind = keyof Fields;
-export type JournalRecord<Kind extends RecordKind = RecordKind> = { [K in Kind]: { readonly kind: K } & Fields[K] }[Kind];
+export type RecordKind = keyof RecordFields;
+export type JournalRecord<Kind extends RecordKind = RecordKind> = { [K in Kind]: { readonly kind: K } & RecordFields[K] }[Kind];
 
 /** The object whose lock recovers a record. */
 export type Subject = string & { readonly __subject: unique symbol };

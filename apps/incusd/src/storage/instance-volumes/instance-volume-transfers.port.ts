@@ -16,6 +16,8 @@ export interface InstanceVolumeTransfers {
   diskBytes(volume: InstanceVolume, snapshot: string | undefined): Promise<number>;
   /** The keys that the pool's driver accepts. The others may come from a different driver. */
   known(volume: InstanceVolume, config: ConfigMap): Record<string, string>;
+  /** See `Volumes.flush`. */
+  flush(volume: InstanceVolume): Promise<void>;
   exists(volume: InstanceVolume): Promise<boolean>;
   /** @param snapshot Undefined: the volume itself. */
   send(volume: InstanceVolume, snapshot: string | undefined, order: SendOrder): Promise<void>;

@@ -48,6 +48,11 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
     return knownConfig(this.mounts.usable(volume.pool).driver, volume, config);
   }
 
+  async flush(volume: InstanceVolume): Promise<void> {
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    await driver.volumes.flush?.(spec, { type: volume.type, diskName: volume.key });
+  }
+
   exists(volume: InstanceVolume): Promise<boolean> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     return driver.volumes.exists(spec, refOf(volume));

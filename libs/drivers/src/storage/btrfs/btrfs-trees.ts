@@ -1,7 +1,7 @@
 import { chmodSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import type { CopySource, PoolSpec } from '../contract/specs.js';
+import type { CopySource, PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { fileDisk } from '../../disk/disk-file.js';
 import { type Copier, copyVolume } from '../trees/tree-copy.js';
 import { foreignEntry, refuseForeign, requireNoMounts } from '../trees/foreign-objects.js';
@@ -19,6 +19,7 @@ import {
   snapshotSubvolume,
 } from './subvolumes.js';
 import { transferSubvolume } from './transfer.js';
+import { renameDurably, syncFileSystem } from '../trees/durable.js';
 
 /** Trees of one pool as subvolumes. */
 export class BtrfsTrees implements Trees {
@@ -61,8 +62,12 @@ export class BtrfsTrees implements Trees {
     await snapshotSubvolume(image, path);
   }
 
-  async move(from: string, to: string): Promise<void> {
-    await rename(from, to);
+  async move(from: string, to: string, newVolume?: VolumeSpec): Promise<void> {
+    await (newVolume === undefined ? renameDurably(from, to) : rename(from, to));
+  }
+
+  syncContent(path: string): Promise<void> {
+    return syncFileSystem(path);
   }
 
   async reach(): Promise<void> {}

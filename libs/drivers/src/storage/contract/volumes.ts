@@ -29,6 +29,8 @@ export interface Volumes {
    * @throws Fault that names a volume that is damaged or locked
    */
   activate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /** Writes a new volume and its snapshots to disk, before their source is deleted. */
+  flush?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /** Releases what this member holds of the volume and its snapshots, because a different member owns it now. Safe to repeat. */
   deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /**

@@ -1,5 +1,4 @@
 import { mkdirSync, renameSync } from 'node:fs';
-import { rename } from 'node:fs/promises';
 import { fileDisk } from '../../disk/disk-file.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import { sourcePath } from '../layout/volume-layout.js';
@@ -7,6 +6,7 @@ import { requireNoMounts } from '../trees/foreign-objects.js';
 import { type Copier, copyVolume } from '../trees/tree-copy.js';
 import type { Trash } from '../trees/tree-removal.js';
 import type { Trees } from '../trees/trees.js';
+import { renameDurably, syncFileSystem } from '../trees/durable.js';
 
 /** Trees as plain directories. A clone is a copy, with reflinks where the file system has them. */
 export class DirTrees implements Trees {
@@ -53,8 +53,12 @@ export class DirTrees implements Trees {
 
   /** A launch waits for the rename of its new volume, which takes ten times as long through the thread pool. */
   async move(from: string, to: string, newVolume?: VolumeSpec): Promise<void> {
-    if (newVolume === undefined) await rename(from, to);
+    if (newVolume === undefined) await renameDurably(from, to);
     else renameSync(from, to);
+  }
+
+  syncContent(path: string): Promise<void> {
+    return syncFileSystem(path);
   }
 
   async reach(): Promise<void> {}

@@ -1,4 +1,4 @@
-import { mkdir, open } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { VolumeDisk } from '../../disk/disk-file.js';
 import type { FilesOrder, NewReplica, Replicas } from '../contract/replicas.js';
@@ -15,12 +15,13 @@ import {
   sourcePath,
   volumePath,
 } from '../layout/volume-layout.js';
-import { type OnProblem, reporting, runOk } from '../programs/programs.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
 import { backdateDoubtedFiles, sendDoubtedFiles } from '../transport/doubted-files.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
 import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeReplicas, TreeParts } from './tree-parts.js';
+import { syncDirectory, syncFileSystem } from '../trees/durable.js';
 
 /** No compression: members are close to each other, and a frozen guest waits for the last pass. */
 const RSYNC = { features: ['xattrs', 'delete'], isExact: true } as const;
@@ -73,7 +74,7 @@ export class TreeReplicas implements Replicas {
   }
 
   async flush(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    await runOk(['sync', '--file-system', volumePath(pool, volume)]);
+    await syncFileSystem(volumePath(pool, volume));
   }
 
   async sendFiles(pool: PoolSpec, directory: string, without: string | undefined, order: FilesOrder): Promise<void> {
@@ -142,11 +143,6 @@ export class TreeReplicas implements Replicas {
   /** The database will rely on the new name, so the rename has to survive a power cut. */
   private async move(pool: PoolSpec, from: string, to: string, volume?: VolumeSpec): Promise<void> {
     await (await this.parts.pools.trees(pool)).move(from, to, volume);
-    const directory = await open(dirname(to), 'r');
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
+    await syncDirectory(dirname(to));
   }
 }

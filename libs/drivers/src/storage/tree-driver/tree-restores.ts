@@ -130,6 +130,8 @@ export class TreeRestores {
   private async exchange(pool: PoolSpec, volume: VolumeRef, staged: string): Promise<void> {
     const trees = await this.pools.trees(pool);
     await trees.carrySettings?.(volumePath(pool, volume), staged);
+    // The former content is deleted next.
+    await trees.syncContent?.(staged);
     await this.withFormer(pool, volume, (path) => trees.move(staged, path));
   }
 

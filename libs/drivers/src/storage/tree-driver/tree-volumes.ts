@@ -71,6 +71,10 @@ export class TreeVolumes implements Volumes {
     await (await this.parts.pools.trees(pool)).activate?.(volumePath(pool, volume));
   }
 
+  async flush(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await (await this.parts.pools.trees(pool)).syncContent?.(volumePath(pool, volume));
+  }
+
   async deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await this.endFileServers(pool, volume);
     await (await this.parts.pools.trees(pool)).deactivate?.(volumePath(pool, volume));

@@ -101,11 +101,20 @@ export class MoveEnds {
       return { belongsHere, isHere, isLeft, isElsewhere: instance !== undefined && !isHere && isVolumeOf(tx, instance.nodeId, volume) };
     });
     await this.resumeOrEndVm(volume, end, isHere);
+    await this.followExports(record);
     if (belongsHere) this.volumes.link(volume);
     else if (isElsewhere && this.volumes.isShared(volume)) await this.volumes.release(volume);
     else if (!isLeft) await this.volumes.remove(volume);
     if (end === 'departure' && !isHere) await this.backups.removeAll(instancePlace(volume.key));
     return belongsHere;
+  }
+
+  /** In a move on one member the exports go to the name that the instance has. The end that is concluded first still sees both. */
+  private async followExports({ token }: MoveEnd): Promise<void> {
+    const ends = this.journal.list('instance-move').flatMap((end) => (end.token === token ? [volumeAt(end.volume)] : []));
+    const hasRow = ends.map((volume) => this.store.readNow((view) => isVolumeOf(view, this.thisMember.id, volume)));
+    const [from, to] = [ends[hasRow.indexOf(false)], ends[hasRow.indexOf(true)]];
+    if (from !== undefined && to !== undefined) await this.backups.follow(instancePlace(from.key), instancePlace(to.key));
   }
 
   /** A live-migrated VM is paused at both ends until this resumes or ends it. */

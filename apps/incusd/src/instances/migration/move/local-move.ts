@@ -44,6 +44,7 @@ export class LocalMove {
         isDiskLater: isLive,
       };
       const { isDiskBlank } = await this.copier.copy(caller, what, to, this.copier.ownerUidOf(plan.after), signal);
+      await this.transfers.flush(to);
       if (isLive) running = await this.live.copyHere(instance, plan.after, { signal, onProgress, areDisksBlank: isDiskBlank });
       await this.backups.follow(instancePlace(from.key), instancePlace(to.key));
       await this.transfers.dependents.run(caller, plan.dependents, signal, (rows) => this.records.commit(caller, planned, {}, rows));
@@ -53,9 +54,7 @@ export class LocalMove {
       // The departure goes first, because it resumes a paused VM. If one end fails, the other is still settled.
       const departure = this.ends.conclude(ends[0]);
       const arrival = departure.catch(() => undefined).then(() => this.ends.conclude(ends[1]));
-      const [stayed, moved] = await Promise.all([departure, arrival]);
-      belongsThere = moved;
-      if (stayed) await this.backups.follow(instancePlace(to.key), instancePlace(from.key));
+      [, belongsThere] = await Promise.all([departure, arrival]);
     }
     if (!belongsThere) throw failure;
     return running;
