@@ -121,7 +121,7 @@ export default {
       severity: 'error',
       name: 'features do not import what puts the daemon together',
       from: { path: '^apps/incusd/src/[^/]+/', pathNot: '[.]test[.]ts$' },
-      to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers)[.]ts$' },
+      to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers|change-participants)[.]ts$' },
     },
     {
       severity: 'error',

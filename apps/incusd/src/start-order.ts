@@ -98,6 +98,8 @@ import { MoveEnds } from './instances/migration/ends/move-ends.js';
 import { recordHandlers } from './record-handlers.js';
 import { VOLUME_RECORDS } from './storage/custom-volumes/volume-handlers.js';
 import { InstanceLinks } from './storage/instance-volumes/instance-links.js';
+import { changeParticipants } from './change-participants.js';
+import { Participants } from './changes/participants.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -161,6 +163,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => void autostart.warnOfObstacles().catch(logFailure('could not probe the instance drivers')) },
 
     { start: () => recovery.register(recordHandlers(nest)) },
+    { start: () => nest.get(Participants).register(changeParticipants(nest)) },
     { start: () => nest.get(InterruptedUpdates).expect(journal.list('instance-update')) },
     nest.get(Patches),
     nest.get(PoolMounts),

@@ -2,6 +2,7 @@ import type { InstanceSnapshot, InstanceSnapshotPut } from '@incus/api/instances
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../cli/command.js';
+import { dryRun, printPlan } from './transfer/dry-run.js';
 import { boolFlag, columnsFlag, formatFlag } from '../cli/flags.js';
 import { ifFound } from '../cli/if-found.js';
 import { watchOperation } from '../cli/wait.js';
@@ -135,6 +136,7 @@ With --stateful, the running state is restored as well.`,
   flags: {
     stateful: boolFlag("Whether or not to restore the instance's running state from snapshot (if available)"),
     diskonly: boolFlag('Restore the files, and keep the current configuration'),
+    'dry-run': dryRun,
   },
   async run({ cli, args, flags }) {
     const { client, name } = await cli.resource(args[0]!);
@@ -152,6 +154,8 @@ With --stateful, the running state is restored as well.`,
       description: '',
     };
     const url = path`/1.0/instances/${name}`;
+    if (flags['dry-run'])
+      return printPlan(client, url, { action: 'restore', snapshot, stateful: flags.stateful, disk_only: flags.diskonly });
     await watchOperation(client, Progress.timed(cli.quiet, 'Restoring snapshot'), { method: 'PUT', url, body });
   },
 });

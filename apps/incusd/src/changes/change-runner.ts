@@ -3,25 +3,15 @@ import { Fault, faultFrom } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { Undo } from '@incus/base/undo.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { Journal } from './journal.js';
 import { describe, type JournalRecord, moveSubject, type Subject, subjectsOf } from './records.js';
 import { blockingRename, type Failure, Recovery, unfinished } from './recovery.js';
-
-export type Rows = (tx: Tx) => Promise<unknown>;
-export type Commit = (rows: (tx: Tx) => Promise<void>) => Promise<void>;
-
-export interface Step {
-  /** Describe what `apply` does to the pools. Once it has succeeded, their handlers undo or finish it. */
-  readonly records?: readonly JournalRecord[];
-  /** The creations that are undone after the commit. That is how data is deleted. */
-  readonly removes?: readonly JournalRecord[];
-  /** @param undo Runs if this step fails. In a step without records, it also runs if a later step or the commit fails. */
-  readonly apply?: (undo: Undo) => Promise<unknown>;
-  /** Runs in the one transaction that commits the change. */
-  readonly rows?: Rows;
-}
+import type { Change, ObjectKind } from './participant.js';
+import { Participants } from './participants.js';
+import type { Commit, Step } from './step.js';
 
 interface Progress {
   readonly undo: Undo;
@@ -53,6 +43,7 @@ export class ChangeRunner {
     @StoreOf private readonly store: Store,
     @Inject(Journal) private readonly journal: Journal,
     @Inject(Recovery) private readonly recovery: Recovery,
+    @Inject(Participants) private readonly participants: Participants,
     @Log private readonly log: Log,
   ) {}
 
@@ -80,6 +71,24 @@ export class ChangeRunner {
         for (const record of open) if (unused.has(record)) this.journal.close(record);
       }
     });
+  }
+
+  /** As {@link run}, for a rename, restore or deletion of an instance or a custom volume. All features take part in it. */
+  async runFor(change: Change<ObjectKind, 'rename' | 'restore' | 'delete'>, steps: readonly Step[], commit?: Commit): Promise<void> {
+    this.check(change);
+    await this.participants.around(change, (others) =>
+      this.run([{ rows: (tx) => this.participants.writeRows(tx, change) }, ...others, ...steps], commit),
+    );
+  }
+
+  /** @throws Fault if a feature refuses the change */
+  check(change: Change): void {
+    this.store.readNow((view) => this.participants.check(view, change));
+  }
+
+  /** What the features would do in a change. @throws Fault if one refuses it */
+  effectsOf(change: Change): ChangeEffect[] {
+    return this.store.readNow((view) => this.participants.effects(view, change));
   }
 
   /**

@@ -2,8 +2,9 @@ import { Global, Module } from '@nestjs/common';
 import { ChangeRunner } from './change-runner.js';
 import { Journal } from './journal.js';
 import { Recovery } from './recovery.js';
+import { Participants } from './participants.js';
 
-const engine = [Journal, Recovery, ChangeRunner];
+const engine = [Journal, Recovery, Participants, ChangeRunner];
 
 @Global()
 @Module({ providers: engine, exports: engine })

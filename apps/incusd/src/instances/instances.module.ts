@@ -165,6 +165,8 @@ import { RebuildWriter } from './rebuild/rebuild-writer.js';
 import { RecoveryWriter } from './recover/recovery-writer.js';
 import { RemotePower } from './lifecycle/remote-power.js';
 import { InstanceHandlers } from './startup/instance-handlers.js';
+import { InstancePlanController } from './instance-plan.controller.js';
+import { MovePreviews } from './migration/move/move-previews.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -177,6 +179,7 @@ import { InstanceHandlers } from './startup/instance-handlers.js';
     InstanceCreateController,
     PlacementClaimsController,
     InstanceUpdateController,
+    InstancePlanController,
     InstanceAccessController,
     InstanceStateController,
     ExecController,
@@ -241,6 +244,7 @@ import { InstanceHandlers } from './startup/instance-handlers.js';
     InstanceRelocator,
     LocalMove,
     MoveChecks,
+    MovePreviews,
     MoveCleanup,
     MoveDeparture,
     MovePlanner,
@@ -369,6 +373,7 @@ import { InstanceHandlers } from './startup/instance-handlers.js';
     MoveReception,
     InstanceDevices,
     MoveChecks,
+    MovePreviews,
     MoveCleanup,
     MovePlanner,
     MoveRecords,

@@ -28,6 +28,7 @@ import { CopyUpdates } from './sending/copy-updates.js';
 import { GuestMoments } from './sending/guest-moments.js';
 import { ReplicaRows } from './sending/replica-rows.js';
 import { ReplicationScheduler } from './sending/replication-scheduler.js';
+import { MovePreviews } from '../instances/migration/move/move-previews.js';
 
 @Module({
   imports: [InstancesModule, OperationsModule],
@@ -61,7 +62,12 @@ import { ReplicationScheduler } from './sending/replication-scheduler.js';
   ],
 })
 export class ReplicationModule {
-  constructor(@Inject(InstanceMoves) moves: InstanceMoves, @Inject(CopyMoves) copies: CopyMoves) {
+  constructor(
+    @Inject(InstanceMoves) moves: InstanceMoves,
+    @Inject(MovePreviews) previews: MovePreviews,
+    @Inject(CopyMoves) copies: CopyMoves,
+  ) {
     moves.throughCopy = (...request) => copies.move(...request);
+    previews.carried = (...request) => copies.carried(...request);
   }
 }

@@ -567,6 +567,8 @@ const OWN: readonly string[] = [
   'metrics_targets',
   // `/1.0/x-plans`: where an instance would be placed, and what an evacuation would do, with reasons.
   'x_plans',
+  // `x-plan` below an instance or a custom volume: what a deletion, move, restore or rebuild would do.
+  'x_change_plans',
   // The keys `placement.*`, and `/1.0/x-plans/placements` for several instances.
   'x_placement_rules',
   // `x_member_config` of new storage pools and networks: what single members get, in the same request.

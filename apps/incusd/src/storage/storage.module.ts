@@ -69,6 +69,7 @@ import { MemberVolumeCopies } from './volume-migration/member-volume-copies.js';
 import { VolumeHandlers } from './custom-volumes/volume-handlers.js';
 import { MemberVolumeMoves } from './volume-migration/member-volume-moves.js';
 import { VolumeDeparture } from './volume-migration/volume-departure.js';
+import { VolumePlanController } from './custom-volumes/volume-plan.controller.js';
 
 export const storageDriversProvider = {
   provide: StorageDriversOf.token,
@@ -113,6 +114,7 @@ const dependents = [
     VolumeExportsController,
     VolumeFilesController,
     VolumeRebuildController,
+    VolumePlanController,
   ],
   providers: [
     storageDriversProvider,

@@ -6,6 +6,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Resource } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
+import { dryRun, printPlan } from '../transfer/dry-run.js';
 import { boolFlag } from '../../cli/flags.js';
 import { readLine } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
@@ -17,12 +18,20 @@ export const remove = command({
   usage: '[<remote>:]<instance> [[<remote>:]<instance>...]',
   short: 'Delete instances',
   arity: [1, -1],
-  flags: { force: boolFlag('Force the removal of running instances', 'f'), interactive: boolFlag('Require user confirmation', 'i') },
+  flags: {
+    force: boolFlag('Force the removal of running instances', 'f'),
+    interactive: boolFlag('Require user confirmation', 'i'),
+    'dry-run': dryRun,
+  },
   async run({ cli, args, flags }) {
     const resources = await cli.resources(args);
     // All or nothing where it can be known: a misspelt name deletes none.
     for (const resource of resources) await checkExists(resource);
     for (const { client, name } of resources) {
+      if (flags['dry-run']) {
+        await printPlan(client, path`/1.0/instances/${name}`, { action: 'delete', force: flags.force });
+        continue;
+      }
       if (flags.interactive) confirm(name);
       await deleteInstance(client, name, flags.force);
     }

@@ -2,7 +2,6 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { Image } from '@incus/api/images/image.js';
 import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
 import type { InstanceSource } from '@incus/api/instances/instance.js';
-import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
@@ -104,11 +103,7 @@ export async function addressesOf(client: IncusClient): Promise<string[]> {
  *
  * @throws Error with what each address led to.
  */
-export async function tryAddresses(
-  addresses: readonly string[],
-  failure: string,
-  attempt: (address: string) => Promise<Operation>,
-): Promise<Operation> {
+export async function tryAddresses<T>(addresses: readonly string[], failure: string, attempt: (address: string) => Promise<T>): Promise<T> {
   if (addresses.length === 0) throw new Error("The source server isn't listening on the network");
   const problems: { address: string; message: string }[] = [];
   for (const address of addresses) {

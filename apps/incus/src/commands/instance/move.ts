@@ -5,6 +5,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
+import { dryRun, printPlan } from '../transfer/dry-run.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
@@ -28,6 +29,7 @@ const FLAGS = {
   target: textFlag('Cluster member name'),
   'target-project': textFlag('Copy to a project different from the source'),
   'allow-inconsistent': boolFlag('Ignore copy errors for volatile files'),
+  'dry-run': dryRun,
 };
 type Flags = FlagValues<typeof FLAGS>;
 
@@ -57,11 +59,13 @@ incus move <old name> <new name> [--instance-only]
       if (flags.config ?? flags.device ?? flags.profile ?? flags['no-profiles'])
         throw new Error("Can't override configuration or profiles in local rename");
       const client = await cli.server(source.remote);
+      if (flags['dry-run']) return printPlan(client, path`/1.0/instances/${source.name}`, { action: 'move', move: { name: target.name } });
       await (await client.operation('POST', path`/1.0/instances/${source.name}`, { name: target.name })).wait();
       return;
     }
     if (sameRemote && flags.mode === DEFAULT_MODE)
       return moveOnServer(cli, source.name, cli.config.parseRemote(targetArgument).name, source.remote, flags);
+    if (flags['dry-run']) throw new Error('--dry-run cannot be used with a different server, or with --mode');
     await copyInstance(cli, sourceArgument, targetArgument, {
       ...flags,
       mode: flags.mode || DEFAULT_MODE,
@@ -99,6 +103,7 @@ async function moveOnServer(cli: Cli, name: string, newName: string, remote: str
     ...(flags.config === undefined ? {} : { Config: configOf(flags.config) }),
     ...(flags.device === undefined ? {} : { Devices: await devicesOf(client, name, flags.device) }),
   };
+  if (flags['dry-run']) return printPlan(client, path`/1.0/instances/${name}`, { action: 'move', move: body });
   const progress = Progress.timed(cli.quiet, 'Transferring instance');
   try {
     await runOperation(client, progress, { method: 'POST', url: path`/1.0/instances/${name}`, body });

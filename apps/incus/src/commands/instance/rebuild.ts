@@ -5,8 +5,10 @@ import type { Instance, InstanceRebuildPost } from '@incus/api/instances/instanc
 import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
+import type { ImageUpdate } from '@incus/api/images/image-updates.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
+import { dryRun, printPlan } from '../transfer/dry-run.js';
 import { boolFlag, listFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
@@ -27,6 +29,7 @@ Such an update is refused if it would delete the data in a VOLUME of an OCI imag
     Replace the root disk of web by the newest image of its own alias or tag.`,
   flags: {
     discard: listFlag('Path of a VOLUME of the OCI image whose data the update may delete'),
+    'dry-run': dryRun,
     empty: boolFlag('Rebuild as an empty instance'),
     force: boolFlag('If an instance is running, stop it and then rebuild it', 'f'),
     update: boolFlag('Rebuild from the newest image of its own source, also while it runs'),
@@ -42,43 +45,49 @@ Such an update is refused if it would delete the data in a VOLUME of an OCI imag
     if (target.name.includes('/')) throw new Error(`Instance snapshots cannot be rebuilt: ${target.name}`);
     const { value: current } = await client.get<Instance>(path`/1.0/instances/${target.name}`);
     const asUpdate = { x_update: true, x_discard: [...(flags.discard ?? [])] };
-    if (flags.update) return update(cli, client, target.name, asUpdate);
+    const plan: Send = (rebuild) =>
+      printPlan(client, path`/1.0/instances/${target.name}`, { action: 'rebuild', force: flags.force, rebuild });
+    const send: Send = flags['dry-run'] ? plan : (body) => post(cli, client, target.name, body);
+    if (flags.update) {
+      const { source, isCurrent } = await newestImage(client, target.name);
+      if (!isCurrent) await send({ source: { type: 'image', mode: 'pull', allow_inconsistent: false, ...source }, ...asUpdate });
+      if (!cli.quiet && (isCurrent || !flags['dry-run']))
+        printLine(`Instance ${target.name} ${isCurrent ? 'already has' : 'now has'} the newest image of ${source.alias}`);
+      return;
+    }
     if (!flags.empty && image === undefined) throw new Error('You need to specify an image name or use --empty');
     const named = image && (await guessImage(cli, client, target.remote, image));
     if (flags.force && named !== undefined && (await client.hasExtension(UPDATES_EXTENSION))) {
       try {
-        return await rebuildFrom(cli, client, { ...target, more: asUpdate }, named, current);
+        return await rebuildFrom(cli, client, { ...target, send: (body) => send({ ...body, ...asUpdate }) }, named, current);
       } catch (error) {
         // During an upgrade, the member of the instance may not know `x_update` yet.
         if (!messageOf(error).endsWith('Instance must be stopped to be rebuilt')) throw error;
       }
     }
-    const restart = flags.force && current.status_code === StatusCode.Running;
+    const restart = flags.force && !flags['dry-run'] && current.status_code === StatusCode.Running;
     if (restart && isTrue(current.expanded_config?.['security.protection.start']))
       throw new Error('Instance has startup protection enabled');
     if (restart) await setState(cli, client, target.name, { action: 'stop', timeout: 0, force: true, stateful: false });
-    if (named === undefined) await post(cli, client, target.name, { source: { type: 'none', certificate: '', allow_inconsistent: false } });
-    else await rebuildFrom(cli, client, { ...target, more: {} }, named, current);
+    if (named === undefined) await send({ source: { type: 'none', certificate: '', allow_inconsistent: false } });
+    else await rebuildFrom(cli, client, { ...target, send }, named, current);
     if (restart) await setState(cli, client, target.name, { action: 'start', timeout: 0, force: false, stateful: false });
   },
 });
 
 type Named = Readonly<{ remote: string; name: string }>;
-type Extras = Omit<InstanceRebuildPost, 'source'>;
+type Send = (body: InstanceRebuildPost) => Promise<unknown>;
 
-async function update(cli: Cli, client: IncusClient, name: string, more: Extras): Promise<void> {
+async function newestImage(client: IncusClient, name: string): Promise<{ source: NonNullable<ImageUpdate['source']>; isCurrent: boolean }> {
   const [found] = await imageUpdates(client, [name]);
   if (!found?.source || found.status === 'unknown') throw new Error(`Cannot look for an update of ${name}: ${found?.error ?? 'not found'}`);
-  if (found.status === 'available')
-    await post(cli, client, name, { source: { type: 'image', mode: 'pull', allow_inconsistent: false, ...found.source }, ...more });
-  if (!cli.quiet)
-    printLine(`Instance ${name} ${found.status === 'current' ? 'already has' : 'now has'} the newest image of ${found.source.alias}`);
+  return { source: found.source, isCurrent: found.status === 'current' };
 }
 
 async function rebuildFrom(
   cli: Cli,
   client: IncusClient,
-  target: Named & { readonly more: Extras },
+  target: Named & { readonly send: Send },
   image: Named,
   current: Instance,
 ): Promise<void> {
@@ -86,12 +95,8 @@ async function rebuildFrom(
   const isIncus = cli.config.remotes.get(image.remote)?.protocol === 'incus';
   if (isIncus && type !== 'virtual-machine' && current.type === 'virtual-machine')
     throw new Error('Asked for a VM but image is of type container');
-  const { more } = target;
-  if (addresses === undefined) await post(cli, client, target.name, { source, ...more });
-  else
-    await tryAddresses(addresses, 'Failed instance rebuild', (server) =>
-      post(cli, client, target.name, { source: { ...source, server }, ...more }),
-    );
+  if (addresses === undefined) await target.send({ source });
+  else await tryAddresses(addresses, 'Failed instance rebuild', (server) => target.send({ source: { ...source, server } }));
 }
 
 const post = (cli: Cli, client: IncusClient, name: string, body: InstanceRebuildPost): Promise<Operation> =>

@@ -4,6 +4,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
+import { dryRun, printPlan } from '../transfer/dry-run.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
@@ -49,18 +50,21 @@ export const move = command({
     ...MOVE_FLAGS,
     mode: textFlag('Transfer mode, one of pull (default), push or relay', { initial: 'pull' }),
     'target-project': textFlag('Move to a project different from the source'),
+    'dry-run': dryRun,
   },
   async run({ cli, args, flags }) {
     const [source, target] = args.map((argument) => place(cli, argument));
     if (source!.text === '') throw new Error('Missing source volume name');
     if (source!.pool === '') throw new Error('No storage pool for source volume specified');
     if (target!.pool === '') throw new Error('No storage pool for target volume specified');
+    const all = { ...flags, 'volume-only': false, refresh: false, 'refresh-exclude-older': false };
+    if (flags['dry-run']) return planMove(await sourceOf(cli, args[0]!, all), await targetOf(cli, args[1]!, all), all);
     const staysThere = source!.remote === target!.remote && source!.pool === target!.pool;
     if (staysThere && flags['destination-target'] === '' && flags['target-project'] === '') {
       const located = await locateVolume(cli, [`${source!.remote}:${source!.pool}`, source!.volume], flags.target);
       return renameVolume(cli, located, target!.volume);
     }
-    await transfer(cli, args, { ...flags, 'volume-only': false, refresh: false, 'refresh-exclude-older': false }, true);
+    await transfer(cli, args, all, true);
   },
 });
 
@@ -131,7 +135,9 @@ async function transfer(cli: Cli, args: readonly string[], flags: Flags, isMove:
   const target = await targetOf(cli, args[1]!, flags);
   const progress = Progress.timed(cli.quiet, `${isMove ? 'Moving' : 'Copying'} the storage volume`);
   try {
-    if (!(isMove && (await moveOnServer(source, target, flags, progress)))) {
+    const request = isMove ? await moveRequest(source, target, flags) : undefined;
+    if (request !== undefined) await runOperation(request.client, progress, { method: 'POST', url: request.url, body: request.body });
+    else {
       if (isMove) requireUnused(source);
       await copyVolume(source, target, flags, progress);
       if (isMove) await removeSource(source);
@@ -142,24 +148,26 @@ async function transfer(cli: Cli, args: readonly string[], flags: Flags, isMove:
   new Progress(cli.quiet).done(`Storage volume ${isMove ? 'moved' : 'copied'} successfully!`);
 }
 
-/** Without `--destination-target` the volume stays on its member. @returns False if the server cannot make this move in one operation. */
-async function moveOnServer(source: Source, target: Target, flags: Flags, progress: Progress): Promise<boolean> {
-  if (!sameConnection(source.client, target.client)) return false;
+/** Without `--destination-target` the volume stays on its member. @returns Undefined if the server cannot make this move in one operation. */
+async function moveRequest(
+  source: Source,
+  target: Target,
+  flags: Flags,
+): Promise<{ client: IncusClient; url: string; body: object } | undefined> {
+  if (!sameConnection(source.client, target.client)) return undefined;
   const project = flags['target-project'];
   const url = volumeUrlOf(source.pool, 'custom', source.name);
   const body = { name: target.name, pool: target.pool, ...(project === '' ? {} : { project }) };
   const { location } = source.volume;
-  if (target.client.target === '' || target.client.target === location) {
-    await runOperation(source.client, progress, { method: 'POST', url, body });
-    return true;
-  }
-  if (!(await target.client.hasExtension('x_volume_moves'))) return false;
-  await runOperation(target.client, progress, {
-    method: 'POST',
-    url,
-    body: { ...body, migration: true, source: { location: location || 'none' } },
-  });
-  return true;
+  if (target.client.target === '' || target.client.target === location) return { client: source.client, url, body };
+  if (!(await target.client.hasExtension('x_volume_moves'))) return undefined;
+  return { client: target.client, url, body: { ...body, migration: true, source: { location: location || 'none' } } };
+}
+
+async function planMove(source: Source, target: Target, flags: Flags): Promise<void> {
+  const request = await moveRequest(source, target, flags);
+  if (request === undefined) throw new Error('--dry-run needs a move that one server can make by itself');
+  await printPlan(request.client, request.url, { action: 'move', move: request.body });
 }
 
 /** The source could not be deleted after its copy. */

@@ -2,6 +2,7 @@ import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { StorageVolume, StorageVolumeSnapshot, StorageVolumeSnapshotPut } from '@incus/api/storage/storage-volume.js';
 import { command, group } from '../../cli/command.js';
+import { dryRun, printPlan } from '../transfer/dry-run.js';
 import { boolFlag, columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
 import { expiryFlag, expiryOfFlags } from '../../input/snapshot-expiry.js';
 import type { Column } from '../../output/columns.js';
@@ -132,9 +133,10 @@ const restore = command({
   usage: '[<remote>:]<pool> <volume> <snapshot>',
   short: 'Restore storage volume snapshots',
   arity: [3, 3],
-  flags: { target },
+  flags: { target, 'dry-run': dryRun },
   async run({ cli, args, flags }) {
     const { client, url } = await locateVolume(cli, args, flags.target);
+    if (flags['dry-run']) return printPlan(client, url, { action: 'restore', snapshot: args[2]! });
     const { etag } = await client.get<StorageVolume>(url);
     const progress = Progress.timed(cli.quiet, 'Restoring snapshot');
     await client.put(url, { config: null, description: '', restore: args[2]! }, { etag }).finally(() => progress.done());

@@ -1,6 +1,7 @@
 import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { path } from '@incus/client/incus-client.js';
 import { command, group } from '../../cli/command.js';
+import { dryRun, printPlan } from '../transfer/dry-run.js';
 import { textFlag } from '../../cli/flags.js';
 import { printLine } from '../../output/stdio.js';
 import { pairsOf, yamlFromStdin } from '../objects/create.js';
@@ -55,12 +56,13 @@ const remove = command({
   usage: '[<remote>:]<pool> <volume>',
   short: 'Delete custom storage volumes',
   arity: [2, 2],
-  flags: { target },
+  flags: { target, 'dry-run': dryRun },
   async run({ cli, args, flags }) {
     const { client, name: pool } = await cli.resource(args[0]!);
     if (pool === '') throw new Error('Missing pool name');
     const member = flags.target === '' ? client : client.useTarget(flags.target);
     const { type, name } = parseVolume(args[1]!);
+    if (flags['dry-run']) return printPlan(member, volumeUrlOf(pool, type, name), { action: 'delete' });
     await member.delete(volumeUrlOf(pool, type, name));
     if (!cli.quiet) printLine(`Storage volume ${args[1]!} deleted`);
   },
@@ -74,7 +76,7 @@ const rebuild = command({
 
 Deletes the content of the volume and keeps its configuration. The volume must have no snapshots, and no running instance may use it.`,
   arity: [2, 2],
-  flags: { target },
+  flags: { target, 'dry-run': dryRun },
   async run({ cli, args, flags }) {
     const { client, name: pool } = await cli.resource(args[0]!);
     if (pool === '') throw new Error('Missing pool name');
@@ -82,6 +84,7 @@ Deletes the content of the volume and keeps its configuration. The volume must h
       throw new Error('The server is missing the required "storage_volumes_rebuild" API extension');
     const member = flags.target === '' ? client : client.useTarget(flags.target);
     const { type, name } = parseVolume(args[1]!);
+    if (flags['dry-run']) return printPlan(member, volumeUrlOf(pool, type, name), { action: 'rebuild' });
     await runOperation(member, new Progress(cli.quiet), { method: 'POST', url: `${volumeUrlOf(pool, type, name)}/rebuild`, body: {} });
     if (!cli.quiet) printLine(`Storage volume ${args[1]!} rebuilt`);
   },

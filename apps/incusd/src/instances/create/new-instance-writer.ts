@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
-import { getInstance, insertInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { getInstance, insertInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -25,6 +25,8 @@ export interface InstanceContent {
   /** Writes the rows of the volume and its snapshots, in the transaction that writes the instance. */
   insertVolumeRows(tx: Tx): Promise<void>;
   readonly dependents?: Arrivals;
+  /** The source of a copy, which features may refuse. */
+  readonly copyOf?: InstanceRecord;
 }
 
 /**
@@ -43,8 +45,9 @@ export class NewInstanceWriter {
   ) {}
 
   /** Makes the volume, reserves the NICs' addresses and writes the rows. A failure undoes all of it. */
-  write(caller: Caller, plan: NewInstancePlan, content: InstanceContent): Promise<void> {
+  async write(caller: Caller, plan: NewInstancePlan, content: InstanceContent): Promise<void> {
     const { instance, volume, nics } = plan;
+    if (content.copyOf !== undefined) this.changes.check({ kind: 'instance', action: 'copy', object: content.copyOf, caller });
     return this.volumes.arrivals.run(caller, content.dependents ?? { volumes: [] }, (dependents) =>
       this.changes.run([
         { rows: async (tx) => requireNewPlacement(tx, nics, instance.nodeId) },

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
@@ -10,6 +11,8 @@ import { InstanceRenameService } from '../update/instance-rename.service.js';
 import { MigrationSourceService } from './server/migration-source.service.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { MoveRequests } from './move/move-requests.js';
+
+const staysOnServer = ({ pool, project }: InstancePost, target: string): boolean => pool !== '' || project !== '' || target !== '';
 
 /** `POST /1.0/instances/{name}`: other names, pools, projects and members, and the source of a migration to another server. */
 @Injectable()
@@ -24,17 +27,31 @@ export class InstancePostService {
 
   /** @param target A member's name, `@GROUP`, or empty. @throws Fault before an operation is created */
   async post(caller: Caller, instance: InstanceRecord, post: InstancePost, target: string): Promise<Operation> {
-    if (instance.nodeId !== this.thisMember.id) throw new Fault('conflict', 'The instance is on another member');
-    if (target !== '' && !this.thisMember.isClustered) throw invalid('Target only allowed when clustered');
+    const newName = this.check(caller, instance, post, target);
     if (!post.migration) return this.rename(caller, instance, post);
-    const newName = post.name === instance.name ? '' : post.name;
-    this.moves.check(caller, instance, post, target, newName);
-    if (post.pool !== '' || post.project !== '' || target !== '') return this.moves.begin(caller, instance, post, target, newName);
+    if (staysOnServer(post, target)) return this.moves.begin(caller, instance, post, target, newName);
     return this.sources.begin(
       caller,
       { instance, snapshot: undefined },
       { target: post.target ?? undefined, instanceOnly: post.instance_only, allowInconsistent: post.allow_inconsistent, live: post.live },
     );
+  }
+
+  /** @throws Fault as {@link post} or its operation would */
+  async plan(caller: Caller, instance: InstanceRecord, post: InstancePost, target: string): Promise<ChangeEffect[]> {
+    const newName = this.check(caller, instance, post, target);
+    if (!post.migration) return this.renames.plan(caller, instance, post);
+    if (!staysOnServer(post, target)) throw invalid('A migration to a different server has no plan');
+    return this.moves.plan(caller, instance, post, target, newName);
+  }
+
+  /** @returns The new name; empty if it stays. */
+  private check(caller: Caller, instance: InstanceRecord, post: InstancePost, target: string): string {
+    if (instance.nodeId !== this.thisMember.id) throw new Fault('conflict', 'The instance is on another member');
+    if (target !== '' && !this.thisMember.isClustered) throw invalid('Target only allowed when clustered');
+    const newName = post.name === instance.name ? '' : post.name;
+    if (post.migration) this.moves.check(caller, instance, post, target, newName);
+    return newName;
   }
 
   private rename(caller: Caller, instance: InstanceRecord, post: InstancePost): Operation {

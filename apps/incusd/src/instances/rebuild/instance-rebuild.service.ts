@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import type { InstanceRebuildPost } from '@incus/api/instances/instance.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import type { Caller } from '../../access/caller.js';
 import { ImageSource, isRemote, type SourceImage } from '../../images/image-source.port.js';
 import type { Operation } from '../../operations/operation.js';
@@ -14,6 +15,8 @@ import { RebuildPlanner } from './rebuild-planner.js';
 import { RebuildWriter } from './rebuild-writer.js';
 import { RunningRebuild } from './running-rebuild.js';
 import { resourcesOf } from '../core/instance-resources.js';
+import { withRestart } from '../../changes/participant.js';
+import { refuseProtectedStart } from '../core/security-keys.js';
 
 interface Rebuild {
   readonly caller: Caller;
@@ -44,9 +47,7 @@ export class InstanceRebuildService {
   /** @throws Fault before an operation is created */
   async begin(caller: Caller, instance: InstanceRecord, post: InstanceRebuildPost): Promise<Operation> {
     const { source, x_update: isUpdate = false, x_keep: kept = [], x_discard: discarded = [] } = post;
-    if (source.type !== 'none' && source.type !== 'image') throw invalid(`Unknown source type ${source.type}`);
-    if (isUpdate && source.type === 'none') throw invalid('An update needs an image');
-    const local = source.type === 'none' || isRemote(source) ? undefined : await this.images.find(caller, source);
+    const local = await this.localImage(caller, post);
     this.requireRebuildable(instance, { isUpdate, discarded });
     return this.operations.begin(caller, {
       description: 'Rebuilding instance',
@@ -63,6 +64,24 @@ export class InstanceRebuildService {
     });
   }
 
+  /** A remote image is not downloaded. @param stopsFirst The client stops and starts a running instance. @throws Fault as the rebuild would */
+  async plan(caller: Caller, instance: InstanceRecord, post: InstanceRebuildPost, stopsFirst: boolean): Promise<ChangeEffect[]> {
+    const { x_update: isUpdate = false, x_discard: discarded = [] } = post;
+    const image = await this.localImage(caller, post);
+    const isRunning = this.runtime.isRunning(instance.id);
+    if (isUpdate || !stopsFirst) this.requireRebuildable(instance, { isUpdate, discarded });
+    if (isRunning) refuseProtectedStart(instance);
+    requireImageType(instance, image);
+    if (!isUpdate) this.planner.refuseSnapshots(instance);
+    return withRestart(instance, isRunning, this.writer.effects(caller, instance));
+  }
+
+  private async localImage(caller: Caller, { source, x_update: isUpdate }: InstanceRebuildPost): Promise<SourceImage | undefined> {
+    if (source.type !== 'none' && source.type !== 'image') throw invalid(`Unknown source type ${source.type}`);
+    if (isUpdate === true && source.type === 'none') throw invalid('An update needs an image');
+    return source.type === 'none' || isRemote(source) ? undefined : this.images.find(caller, source);
+  }
+
   private requireRebuildable(instance: InstanceRecord, { isUpdate, discarded }: Pick<Rebuild, 'isUpdate' | 'discarded'>): void {
     const { id } = instance;
     if (this.runtime.isRunning(id) && !isUpdate) throw invalid('Instance must be stopped to be rebuilt');
@@ -75,8 +94,7 @@ export class InstanceRebuildService {
     const { image, isUpdate } = rebuild;
     const instance = this.planner.current(id);
     this.requireRebuildable(instance, rebuild);
-    if (image !== undefined && image.type !== instance.type)
-      throw new Fault('internal', `Requested image's type "${image.type}" doesn't match instance type "${instance.type}"`);
+    requireImageType(instance, image);
     const kind = image === undefined ? 'Failed rebuilding as an empty instance' : 'Failed rebuilding instance from image';
     try {
       if (!isUpdate) this.planner.refuseSnapshots(instance);
@@ -96,4 +114,9 @@ export class InstanceRebuildService {
     operation.allowCancel(true);
     await this.running.write(caller, plan, files, signal).finally(() => operation.allowCancel(false));
   }
+}
+
+function requireImageType({ type }: InstanceRecord, image: SourceImage | undefined): void {
+  if (image !== undefined && image.type !== type)
+    throw new Fault('internal', `Requested image's type "${image.type}" doesn't match instance type "${type}"`);
 }

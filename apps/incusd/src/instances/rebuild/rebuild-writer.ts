@@ -1,9 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { setInstanceStateful, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { setInstanceStateful, updateInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
@@ -11,6 +12,7 @@ import { StoreOf } from '../../store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import type { RebuildPlan } from './rebuild-planner.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
+import { effect } from '../../changes/participant.js';
 
 /** Carries out a rebuild. The new files are unpacked into a temporary volume first. The old ones are kept until the rows are committed. */
 @Injectable()
@@ -22,6 +24,13 @@ export class RebuildWriter {
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
   ) {}
 
+  effects(caller: Caller, instance: InstanceRecord): ChangeEffect[] {
+    return [
+      effect('replace', 'instance', instance.name, 'its root disk'),
+      ...this.changes.effectsOf({ kind: 'instance', action: 'restore', object: instance, caller }),
+    ];
+  }
+
   /** @param files Undefined: the instance becomes empty. */
   write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal): Promise<void> {
     const { instance, after, volume } = plan;
@@ -31,7 +40,9 @@ export class RebuildWriter {
       await setInstanceStateful(tx, instance.id, false);
       tx.emit(eventOf(caller, 'instance-updated', instance));
     };
-    return this.withNewContent(plan, files, signal, (replace) => this.changes.run([{ records, apply: replace, rows }]));
+    return this.withNewContent(plan, files, signal, (replace) =>
+      this.changes.runFor({ kind: 'instance', action: 'restore', object: instance, caller }, [{ records, apply: replace, rows }]),
+    );
   }
 
   /** @param exchange Runs while the temporary volume exists. `replace` gives the instance's volume its content, and keeps the former. */

@@ -3,7 +3,7 @@ import { conflict, EVERYDAY, Fault, publicMessageOf } from '@incus/base/fault.js
 import type { Undo } from '@incus/base/undo.js';
 import { findInstanceById, type InstanceRecord, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
@@ -58,18 +58,23 @@ export class RunningRebuild {
       return this.runs.attempt(caller, instance, trial, signal);
     };
     await this.runs.stop(instance);
-    await this.changes.run([{ records, apply: replace }, { apply: attempt }], async () => {
-      await this.commit(caller, plan, trial);
-      this.runs.end(instance);
-    });
+    await this.changes.runFor(
+      { kind: 'instance', action: 'restore', object: instance, caller },
+      [{ records, apply: replace }, { apply: attempt }],
+      async (rows) => {
+        await this.commit(caller, plan, trial, rows);
+        this.runs.end(instance);
+      },
+    );
   }
 
-  private async commit(caller: Caller, plan: RebuildPlan, trial: Trial): Promise<void> {
+  private async commit(caller: Caller, plan: RebuildPlan, trial: Trial, rows: (tx: Tx) => Promise<void>): Promise<void> {
     const { id, nodeId, project } = plan.instance;
     try {
       await this.store.transaction(async (tx) => {
         const stored = findInstanceById(tx, id);
         if (stored?.nodeId !== nodeId) throw conflict('The instance has moved to another member');
+        await rows(tx);
         await updateInstance(tx, id, effectiveProject(tx, project, 'profiles'), trial.applyTo(stored));
         tx.emit(eventOf(caller, 'instance-updated', stored));
       });

@@ -9,7 +9,9 @@ import { type RestorePlan, RestorePlanner, type RestoreRequest } from './restore
 import { SnapshotRollback } from './snapshot-rollback.js';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { reportOutdated } from '../devices/device-rules.js';
+import { effect, withRestart } from '../../changes/participant.js';
 
 /** Restores an instance from one of its snapshots. */
 @Injectable()
@@ -22,6 +24,16 @@ export class SnapshotRestoreService {
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
   ) {}
 
+  /** @throws Fault as the restore would */
+  async plan(caller: Caller, instanceId: number, request: RestoreRequest): Promise<ChangeEffect[]> {
+    const plan = await this.planner.plan(caller, instanceId, request);
+    const isRunning = this.runtime.isRunning(instanceId);
+    if (isRunning || request.stateful) requireStartable(plan);
+    const outdated = plan.outdated.map(({ name, reason }) => effect('keep', 'device', name, reason.message));
+    const effects = withRestart(plan.instance, isRunning, [...this.rollback.effects(caller, plan), ...outdated]);
+    return request.stateful && !isRunning ? [...effects, effect('start', 'instance', plan.instance.name)] : effects;
+  }
+
   /** A running instance is killed first, and is started again even if the restore fails. */
   async restore(caller: Caller, instanceId: number, request: RestoreRequest, signal: AbortSignal): Promise<void> {
     await this.runtime.exclusive(instanceId, 'restore', async () => {
@@ -29,7 +41,6 @@ export class SnapshotRestoreService {
       const start = (isStateful: boolean): Promise<void> =>
         this.starts.start(caller, this.planner.current(instanceId), signal, { isStateful });
       const wasRunning = this.runtime.isRunning(instanceId);
-      if (wasRunning || request.stateful) for (const each of [plan.instance, plan.restored]) refuseProtectedStart(each);
       if (wasRunning || request.stateful) requireStartable(plan);
       if (wasRunning) await this.stops.interrupt(plan.instance, KILL);
       try {
@@ -43,7 +54,8 @@ export class SnapshotRestoreService {
   }
 }
 
-function requireStartable({ instance, snapshot, outdated }: RestorePlan): void {
+function requireStartable({ instance, restored, snapshot, outdated }: RestorePlan): void {
+  for (const each of [instance, restored]) refuseProtectedStart(each);
   const device = outdated.find(({ blocksStart }) => blocksStart);
   if (device === undefined) return;
   throw invalid(

@@ -4,6 +4,7 @@ import { setInstanceStateful, updateInstance } from '@incus/db/repositories/inst
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { Tx } from '@incus/db/store/store.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { eventOf } from '../core/instance-events.js';
@@ -12,6 +13,7 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 import { LiveUpdate } from '../update/live-update.service.js';
 import type { RestorePlan } from './restore-planner.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
+import { type Change, effect } from '../../changes/participant.js';
 
 /**
  * Restores the files, configuration and devices of a stopped instance. The old files are kept until the rows are committed. After a
@@ -27,8 +29,14 @@ export class SnapshotRollback {
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
   ) {}
 
+  effects(caller: Caller, plan: RestorePlan): ChangeEffect[] {
+    const own = effect('replace', 'instance', plan.instance.name, `its root disk, by snapshot "${plan.snapshot.name}"`);
+    return [own, ...this.changes.effectsOf(restoreOf(caller, plan, caller.signal))];
+  }
+
   /** Must be called inside the instance's turn. */
-  async run(caller: Caller, { instance, restored, snapshot }: RestorePlan, signal: AbortSignal): Promise<void> {
+  async run(caller: Caller, plan: RestorePlan, signal: AbortSignal): Promise<void> {
+    const { instance, restored, snapshot } = plan;
     const volume = this.specs.volumeOf(instance);
     const generation = restored.config['volatile.uuid.generation'] ?? '';
     // A VM's disk may have grown since the snapshot. It is restored with its old size.
@@ -48,19 +56,21 @@ export class SnapshotRollback {
       await this.volumes.restoreRow(tx, volume, snapshot.name);
       tx.emit(eventOf(caller, 'instance-restored', instance, { snapshot: `${instance.name}/${snapshot.name}` }));
     };
-    await this.volumes.dependentRestores.run(instance, { snapshot, generation, signal }, (dependents) =>
-      this.changes.run([
-        { apply: applyDevices },
-        {
-          records: [{ kind: 'instance-restore', volume, generation }],
-          apply: () => this.volumes.restore(volume, snapshot.name, signal),
-          rows,
-        },
-        ...dependents,
-        { apply: resize },
-      ]),
-    );
+    await this.changes.runFor(restoreOf(caller, plan, signal), [
+      { apply: applyDevices },
+      {
+        records: [{ kind: 'instance-restore', volume, generation }],
+        apply: () => this.volumes.restore(volume, snapshot.name, signal),
+        rows,
+      },
+      { apply: resize },
+    ]);
     await this.sizes.reconcileRoot(instance.id, { overrides: true });
     await this.live.reattach(instance, restored);
   }
+}
+
+function restoreOf(caller: Caller, { instance, restored, snapshot }: RestorePlan, signal: AbortSignal): Change<'instance', 'restore'> {
+  const generation = restored.config['volatile.uuid.generation'] ?? '';
+  return { kind: 'instance', action: 'restore', object: instance, caller, from: { snapshot, generation, signal } };
 }

@@ -15,6 +15,7 @@ import { CopyUpdates } from '../sending/copy-updates.js';
 import { ReplicationScheduler } from '../sending/replication-scheduler.js';
 import { ShortStop } from './short-stop.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
+import type { Place } from '../../changes/records.js';
 
 const PATIENCE = { silentMs: 30_000, waitedMs: 30_000 };
 
@@ -37,17 +38,9 @@ export class CopyMoves {
 
   /** @returns undefined for a move that has to go the usual way */
   async move(caller: Caller | undefined, id: number, target: NodeRecord, options: MoveOptions): Promise<Moved | undefined> {
-    const { isRefresh = false, signal = new AbortController().signal, onProgress } = options;
-    if (isRefresh) this.peers.gate.require('replication', 'move an instance with refresh');
-    if (isRefresh && !isPlain(options)) throw invalid('Refresh migration cannot change the instance, nor leave out its snapshots');
-    if (target.id === this.thisMember.id || !isPlain(options) || !this.peers.gate.has('replication')) return undefined;
-    const plan = await this.store.read((view) => planOn(view, id, this.thisMember.id));
-    const hasCopy =
-      plan.targets.some((one) => one.id === target.id) && this.store.readNow((view) => volumeObstacle(view, plan, target.id)) === undefined;
-    const hasDependents = dependentDisks(plan.instance.devices).length > 0;
-    if (plan.volumes.length === 0 || !(isRefresh || hasCopy || hasDependents)) return undefined;
-    const isRunning = await this.shortStop.check(id, target, options);
-    if (isRunning && options.whileRunning === 'live') return undefined;
+    const { signal = new AbortController().signal, onProgress } = options;
+    const { isRunning } = (await this.choose(id, target, options)) ?? {};
+    if (isRunning === undefined) return undefined;
     await this.untilReady(id, target, signal);
     try {
       return await this.updates.forMove(id, target, async (update, sendsInAdvance) => {
@@ -58,6 +51,25 @@ export class CopyMoves {
       // After a failure, a copy that was made for the move is removed.
       this.scheduler.planSoon();
     }
+  }
+
+  /** @returns The custom volumes that {@link move} would carry. */
+  async carried(id: number, target: NodeRecord, options: MoveOptions): Promise<readonly Place[] | undefined> {
+    return (await this.choose(id, target, options))?.volumes.filter(({ type }) => type === 'custom');
+  }
+
+  private async choose(id: number, target: NodeRecord, options: MoveOptions) {
+    const { isRefresh = false } = options;
+    if (isRefresh) this.peers.gate.require('replication', 'move an instance with refresh');
+    if (isRefresh && !isPlain(options)) throw invalid('Refresh migration cannot change the instance, nor leave out its snapshots');
+    if (target.id === this.thisMember.id || !isPlain(options) || !this.peers.gate.has('replication')) return undefined;
+    const plan = await this.store.read((view) => planOn(view, id, this.thisMember.id));
+    const hasCopy =
+      plan.targets.some((one) => one.id === target.id) && this.store.readNow((view) => volumeObstacle(view, plan, target.id)) === undefined;
+    const hasDependents = dependentDisks(plan.instance.devices).length > 0;
+    if (plan.volumes.length === 0 || !(isRefresh || hasCopy || hasDependents)) return undefined;
+    const isRunning = await this.shortStop.check(id, target, options);
+    return isRunning && options.whileRunning === 'live' ? undefined : { isRunning, volumes: plan.volumes };
   }
 
   /** Right after a move or a failover, either member may still be changing its role. */

@@ -17,7 +17,8 @@ import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
 import { planOn } from '../core/own-plan.js';
 import type { VolumeTrees } from '../core/volume-trees.js';
-import { ChangeRunner, type Step } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import type { Step } from '../../changes/step.js';
 
 /** The data has travelled already, so this is worth a longer wait than a request. */
 const PATIENCE_MS = 60_000;

@@ -38,7 +38,9 @@ import { admitVolume } from '@incus/db/repositories/admission/admission.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { newVolumeConfig } from './volume-checks.js';
 import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
+import { effect, shownVolume } from '../../changes/participant.js';
 
 /** What the ETag of a volume covers, in Incus' order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
@@ -133,14 +135,8 @@ export class StorageVolumesService {
   async remove(caller: Caller, named: NamedVolume): Promise<void> {
     const type = volumeType(named.type);
     const { driver, spec } = this.mounts.usable(named.pool);
-    const volume = await this.store.read((view) => this.find(caller, view, named));
-    if (type !== 'custom' && type !== 'image')
-      throw invalid(`Storage volumes of type ${quote(type)} cannot be deleted with the storage API`);
-    const unused = (view: View): StorageVolumeRecord => {
-      const found = getStorageVolume(view, volume);
-      if (type === 'custom' && this.users(view, found).length > 0) throw invalid('The storage volume is still in use');
-      return found;
-    };
+    const volume = await this.removable(caller, named);
+    const unused = (view: View): StorageVolumeRecord => this.unused(view, volume);
     const rows = async (tx: Tx): Promise<void> => {
       const found = unused(tx);
       for (const { name } of listVolumeSnapshots(tx, found.id))
@@ -152,10 +148,39 @@ export class StorageVolumesService {
       await this.store.read(unused);
       // An unpacked image is a cache: the pool sets it aside where it can.
       await this.foreign.check(volume, { action: 'delete', setsAside: type === 'image' });
-      await this.changes.run([{ removes: type === 'custom' ? [{ kind: 'volume-creation', volume }] : [], rows }]);
-      if (type === 'image') await driver.images.delete(spec, volume.name);
+      if (type === 'custom')
+        return this.changes.runFor({ kind: 'volume', action: 'delete', object: volume, caller }, [
+          { removes: [{ kind: 'volume-creation', volume }], rows },
+        ]);
+      await this.store.transaction(rows);
+      await driver.images.delete(spec, volume.name);
     };
     await this.turns.run(volume, remove, { urgent: 'delete', givesUp: true });
+  }
+
+  /** @throws Fault as {@link remove} would */
+  async planRemoval(caller: Caller, named: NamedVolume): Promise<ChangeEffect[]> {
+    const found = await this.removable(caller, named);
+    const volume = this.store.readNow((view) => this.unused(view, found));
+    if (volume.type === 'image') return [effect('delete', 'volume', shownVolume(volume), 'an unpacked image')];
+    await this.foreign.check(volume, { action: 'delete' });
+    return [
+      effect('delete', 'volume', shownVolume(volume)),
+      ...this.changes.effectsOf({ kind: 'volume', action: 'delete', object: volume, caller }),
+    ];
+  }
+
+  private async removable(caller: Caller, named: NamedVolume): Promise<StorageVolumeRecord> {
+    const volume = await this.store.read((view) => this.find(caller, view, named));
+    if (volume.type !== 'custom' && volume.type !== 'image')
+      throw invalid(`Storage volumes of type ${quote(volume.type)} cannot be deleted with the storage API`);
+    return volume;
+  }
+
+  private unused(view: View, volume: StorageVolumeRecord): StorageVolumeRecord {
+    const found = getStorageVolume(view, volume);
+    if (found.type === 'custom' && this.users(view, found).length > 0) throw invalid('The storage volume is still in use');
+    return found;
   }
 
   /** Which volumes of a pool belong to what the caller asked for. */

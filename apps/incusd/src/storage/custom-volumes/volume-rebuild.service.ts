@@ -6,6 +6,7 @@ import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volu
 import { type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View, Tx } from '@incus/db/store/store.js';
 import { COPIED_KEY } from '@incus/drivers/storage/config/volume-config.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { type Caller, link } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -13,10 +14,11 @@ import { StoreOf } from '../../store.port.js';
 import { findVolume, volumeEvent } from './custom-volumes.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { addressOf, type NamedVolume, refOf, volumeType } from '../core/volume-names.js';
+import { addressOf, type NamedVolume, refOf, volumeType, requireCustom } from '../core/volume-names.js';
 import { VolumeLocks } from './volume-locks.js';
 import { isUsedByRunning } from '../core/volume-users.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
+import { effect, shownVolume } from '../../changes/participant.js';
 
 /** Empties a custom volume. It keeps its configuration, backups and users. After a crash it has all of its content or none. */
 @Injectable()
@@ -42,6 +44,14 @@ export class VolumeRebuildService {
     });
   }
 
+  /** @throws Fault as the rebuild would */
+  async plan(caller: Caller, named: NamedVolume): Promise<ChangeEffect[]> {
+    requireCustom(named);
+    const volume = await this.store.read((view) => this.checked(view, caller, named));
+    const others = this.changes.effectsOf({ kind: 'volume', action: 'restore', object: volume, caller });
+    return [effect('replace', 'volume', shownVolume(volume), 'it becomes empty'), ...others];
+  }
+
   private async rebuild(caller: Caller, named: NamedVolume, signal: AbortSignal): Promise<void> {
     const volume = await this.store.read((view) => this.checked(view, caller, named));
     const { driver, spec } = this.mounts.usable(volume.pool);
@@ -52,7 +62,9 @@ export class VolumeRebuildService {
       await updateStorageVolume(tx, id, { description, config: kept });
       tx.emit(volumeEvent(caller, 'storage-volume-updated', volume));
     };
-    await this.changes.run([{ records: [{ kind: 'volume-restore', volume }], apply, rows }]);
+    await this.changes.runFor({ kind: 'volume', action: 'restore', object: volume, caller }, [
+      { records: [{ kind: 'volume-restore', volume }], apply, rows },
+    ]);
   }
 
   private checked(view: View, caller: Caller, named: NamedVolume): StorageVolumeRecord {

@@ -23,7 +23,7 @@ import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { requireFitToDepend } from '../core/dependent-rules.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
-import type { Step } from '../../changes/change-runner.js';
+import type { Step } from '../../changes/step.js';
 import { countedSizeStep } from '../core/counted-size.js';
 
 /** A volume that is created with a new instance. */

@@ -17,7 +17,8 @@ import type { VolumeMovePlan } from '../volume-copies/volume-move-planner.js';
 import { VolumeMover } from '../volume-copies/volume-mover.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { freePlaceOf } from './dependent-arrivals.js';
-import { ChangeRunner, type Commit } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../changes/change-runner.js';
+import type { Commit } from '../../changes/step.js';
 
 /** The dependent volumes that get a different pool, project or name with their instance, on its member. @throws Fault */
 export function planDependentMoves(view: View, before: DependentOwner, after: DependentOwner): VolumeMovePlan[] {

@@ -8,7 +8,7 @@ import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { DependentLocks, type Owner } from './dependent-locks.js';
-import type { Step } from '../../changes/change-runner.js';
+import type { Step } from '../../changes/step.js';
 
 /** Deletes the dependent volumes of an instance with it. */
 @Injectable()

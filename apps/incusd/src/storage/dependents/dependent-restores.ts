@@ -13,17 +13,11 @@ import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
 import { DependentLocks, type Owner } from './dependent-locks.js';
-import type { Step } from '../../changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
+import type { Step } from '../../changes/step.js';
+import type { RestoredSnapshot } from '../../changes/participant.js';
 
 type Snapshot = Pick<InstanceSnapshotRecord, 'name' | 'devices'>;
-
-interface Restore {
-  readonly snapshot: Snapshot;
-  /** The instance's generation ID after the restore. */
-  readonly generation: string;
-  readonly signal: AbortSignal;
-}
 
 /** Restores the dependent volumes of an instance with it: all or none, also after a crash. */
 @Injectable()
@@ -47,7 +41,7 @@ export class DependentRestores {
   }
 
   /** @param work Restores the instance, with these steps among its own. */
-  run(owner: Owner, restore: Restore, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
+  run(owner: Owner, restore: RestoredSnapshot, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
     return this.turns.hold(owner, { urgent: 'restore' }, async (dependents) => {
       const volumes = restoredWith(restore.snapshot, dependents);
       await work(volumes.flatMap((volume) => this.steps(owner, volume, restore)));
@@ -55,7 +49,7 @@ export class DependentRestores {
     });
   }
 
-  private steps(owner: Owner, volume: StorageVolumeRecord, { snapshot, generation, signal }: Restore): Step[] {
+  private steps(owner: Owner, volume: StorageVolumeRecord, { snapshot, generation, signal }: RestoredSnapshot): Step[] {
     const { driver, spec } = this.mounts.usable(volume.pool);
     return [
       {
@@ -68,5 +62,5 @@ export class DependentRestores {
 }
 
 /** A volume that was not dependent when the snapshot was taken keeps its content. */
-const restoredWith = ({ devices }: Snapshot, dependents: readonly Dependent[]): StorageVolumeRecord[] =>
+export const restoredWith = ({ devices }: Snapshot, dependents: readonly Dependent[]): StorageVolumeRecord[] =>
   dependents.filter(({ device }) => isDependentDisk(devices[device])).map(({ volume }) => volume);

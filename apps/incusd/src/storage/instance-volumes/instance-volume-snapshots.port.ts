@@ -2,7 +2,6 @@ import type { Tx } from '@incus/db/store/store.js';
 import { port } from '../../port.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
-import type { DependentRestores } from '../dependents/dependent-restores.js';
 import type { DependentSnapshots } from '../dependents/dependent-snapshots.js';
 
 /** Where a copy comes from: an instance's volume, or one of its snapshots. */
@@ -30,7 +29,6 @@ export interface CopyResult {
 export interface InstanceVolumeSnapshots {
   /** The same for the dependent volumes of an instance. */
   readonly dependents: DependentSnapshots;
-  readonly dependentRestores: DependentRestores;
   /** Inserts the volume snapshot's row with the volume's current keys, in the transaction that creates the instance snapshot. */
   insertRow(tx: Tx, volume: InstanceVolume, snapshot: string, createdAt: string): Promise<void>;
   renameRow(tx: Tx, volume: InstanceVolume, snapshot: string, newName: string): Promise<void>;

@@ -19,7 +19,6 @@ import { PoolMounts } from '../pools/pool-mounts.js';
 import { configOf, limitsOf } from './instance-volumes.service.js';
 import { StoreOf } from '../../store.port.js';
 import { requireCountedSize } from '../core/counted-size.js';
-import { DependentRestores } from '../dependents/dependent-restores.js';
 import { DependentSnapshots } from '../dependents/dependent-snapshots.js';
 
 const refOf = (volume: InstanceVolume): VolumeRef => ({ type: volume.type, diskName: volume.key });
@@ -33,7 +32,6 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(InstanceLinks) private readonly links: InstanceLinks,
     @Inject(DependentSnapshots) readonly dependents: DependentSnapshots,
-    @Inject(DependentRestores) readonly dependentRestores: DependentRestores,
   ) {}
 
   async insertRow(tx: Tx, volume: InstanceVolume, snapshot: string, createdAt: string): Promise<void> {

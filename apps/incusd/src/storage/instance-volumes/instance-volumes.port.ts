@@ -27,9 +27,9 @@ export interface InstanceVolume {
 
 /** What instances need of the storage pools. Implemented by the storage feature. */
 export interface InstanceVolumes {
-  /** Create and delete the dependent volumes of an instance with it. */
+  /** Creates the dependent volumes of an instance with it. */
   readonly arrivals: Pick<DependentArrivals, 'run'>;
-  readonly removal: Pick<DependentRemoval, 'run' | 'refuseDaemonVolume'>;
+  readonly removal: Pick<DependentRemoval, 'refuseDaemonVolume'>;
   /** @throws Fault `not-found` when the pool does not exist, `unavailable` when it is not usable here. */
   checkPool(pool: string): void;
   /** Names of the pools, to choose a default from. */

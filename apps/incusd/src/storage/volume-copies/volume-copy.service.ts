@@ -131,6 +131,7 @@ export class VolumeCopyService {
     const { target } = plan;
     await this.store.read((view) => checkFree(view, target));
     const source = await this.current(plan.source);
+    this.changes.check({ kind: 'volume', action: 'copy', object: source.volume, caller });
     const snapshots = plan.withSnapshots ? await this.store.read((view) => listVolumeSnapshots(view, source.volume.id)) : [];
     await this.store.read((view) => admitArrivingVolume(view, { ...target, config: plan.config }, snapshots.length));
     const rows = async (tx: Tx): Promise<void> => {
@@ -218,7 +219,10 @@ export class VolumeCopyService {
         tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
       }
     };
-    await this.changes.run([{ records: refreshRecords(target, missing), apply, rows }, countedSizeStep(this.store, pool, found.volume)]);
+    await this.changes.runFor({ kind: 'volume', action: 'restore', object: found.volume, caller }, [
+      { records: refreshRecords(target, missing), apply, rows },
+      countedSizeStep(this.store, pool, found.volume),
+    ]);
     await reconcileVolumeSize(this.store, pool, target);
   }
 

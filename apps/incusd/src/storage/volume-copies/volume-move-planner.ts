@@ -5,8 +5,13 @@ import { requireName, storageVolumeNameError } from '@incus/api/values/names.js'
 import type { StorageVolumePost } from '@incus/api/storage/storage-volume.js';
 import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
-import { admitVolumeMove, getStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import {
+  admitVolumeMove,
+  getStorageVolume,
+  type StorageVolumeRecord,
+  moveStorageVolume,
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { Store, View, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { demandInProject } from '../../access/authorizer.js';
 import { demandVolumeFiles } from '../../access/referenced-objects.js';
@@ -20,11 +25,21 @@ import { validateChanges } from '@incus/api/values/stored-values.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { refuseDependent, requireFitToDepend } from '../core/dependent-rules.js';
 import { requireReachedAt } from '@incus/db/repositories/admission/volume-identity.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { type Change, effect, shownVolume } from '../../changes/participant.js';
+import { Participants } from '../../changes/participants.js';
 
 export interface VolumeMovePlan {
   readonly from: StorageVolumeRecord;
   readonly to: OwnVolume;
 }
+
+/** A move as the participants see it. */
+export const volumeMoveOf = (caller: Caller | undefined, { from, to }: VolumeMovePlan, withSnapshots = true): Change<'volume', 'move'> => ({
+  ...{ kind: 'volume', action: 'move' },
+  ...{ object: from, caller, to: { ...to, nodeId: to.nodeId }, withSnapshots },
+});
 
 /** Decides where a custom volume is moved, and whether that is allowed. */
 @Injectable()
@@ -33,6 +48,7 @@ export class VolumeMovePlanner {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+    @Inject(Participants) private readonly participants: Participants,
   ) {}
 
   async plan(caller: Caller, named: NamedVolume, post: StorageVolumePost): Promise<VolumeMovePlan> {
@@ -43,6 +59,23 @@ export class VolumeMovePlanner {
     const plan = await this.store.read((view) => this.planIn(view, caller, named, post));
     this.mounts.usable(plan.to.pool);
     return plan;
+  }
+
+  /** Checks a move again, and gives the volume's row its new place. @returns The record before that. */
+  async moveRows(tx: Tx, caller: Caller | undefined, plan: VolumeMovePlan, withSnapshots = true): Promise<StorageVolumeRecord> {
+    const from = this.recheck(tx, plan);
+    await this.participants.writeRows(tx, volumeMoveOf(caller, { from, to: plan.to }, withSnapshots));
+    await moveStorageVolume(tx, from.id, plan.to);
+    return from;
+  }
+
+  effects(caller: Caller, plan: VolumeMovePlan, withSnapshots = true): ChangeEffect[] {
+    const { from, to } = plan;
+    return this.store.readNow((view) => {
+      const onMember = to.nodeId === from.nodeId ? '' : ` on member ${quote(findNodeById(view, to.nodeId ?? 0)?.name ?? '')}`;
+      const own = effect('move', 'volume', shownVolume(from), `to ${shownVolume(to)} in project ${quote(to.project)}${onMember}`);
+      return [own, ...this.participants.effects(view, volumeMoveOf(caller, plan, withSnapshots))];
+    });
   }
 
   /** Repeats the checks on newer rows. @returns The current record of the volume. */
@@ -85,6 +118,7 @@ export class VolumeMovePlanner {
 
   private check(view: View, { from, to }: VolumeMovePlan): void {
     checkFree(view, to);
+    this.participants.check(view, volumeMoveOf(undefined, { from, to }));
     if (from.nodeId === to.nodeId && this.daemonVolumes.uses(from)) throw invalid('Volume is used by Incus itself and cannot be renamed');
     if (isUsedByRunning(view, from)) throw invalid('Volume is still in use by running instances');
     const { driver } = this.mounts.usable(to.pool);

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { StorageVolumePost } from '@incus/api/storage/storage-volume.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -39,6 +40,10 @@ export class VolumeMoveService {
       resources: {},
       run: (_operation, signal) => this.move(caller, plan, 'storage-volume-created', signal),
     });
+  }
+
+  async plan(caller: Caller, named: NamedVolume, post: StorageVolumePost): Promise<ChangeEffect[]> {
+    return this.planner.effects(caller, await this.planner.plan(caller, named, post));
   }
 
   /** Waits for exports that are being made: their files are named after the volume, too. */

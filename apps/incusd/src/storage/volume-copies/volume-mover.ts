@@ -1,8 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
-import { volumeBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
-import { moveStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
@@ -13,7 +11,7 @@ import { VolumeCopyService } from './volume-copy.service.js';
 import { refOf, volumePlace } from '../core/volume-names.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { type VolumeMovePlan, VolumeMovePlanner } from './volume-move-planner.js';
-import type { Step } from '../../changes/change-runner.js';
+import type { Step } from '../../changes/step.js';
 
 /** The steps that move the data, the exports and the rows of a custom volume. The caller holds the locks of both names. */
 @Injectable()
@@ -36,7 +34,7 @@ export class VolumeMover {
     const { from, to } = plan;
     const { driver, spec } = this.mounts.usable(from.pool);
     const rows = async (tx: Tx): Promise<void> => {
-      await this.moveRows(tx, plan);
+      await this.planner.moveRows(tx, caller, plan);
       const isRename = from.project === to.project;
       tx.emit(volumeEvent(caller, action, to, isRename ? { old_name: from.name } : { type: 'custom' }));
       if (!isRename) tx.emit(volumeEvent(caller, 'storage-volume-deleted', from));
@@ -57,7 +55,7 @@ export class VolumeMover {
     const rows = async (tx: Tx): Promise<void> => {
       if (!isSameList(listVolumeSnapshots(tx, volume.id), snapshots))
         throw conflict('The volume was changed during the request; try again');
-      await this.moveRows(tx, plan);
+      await this.planner.moveRows(tx, caller, plan);
       tx.emit(volumeEvent(caller, 'storage-volume-created', to, { type: 'custom' }));
       for (const { name } of snapshots) tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-deleted', from, name));
       tx.emit(volumeEvent(caller, 'storage-volume-deleted', from));
@@ -68,12 +66,6 @@ export class VolumeMover {
       { records: [{ kind: 'volume-rename', volume: from, to }], apply: () => this.exports.follow(volumePlace(from), volumePlace(to)) },
       { removes: [{ kind: 'volume-creation', volume: from }] },
     ];
-  }
-
-  private async moveRows(tx: Tx, plan: VolumeMovePlan): Promise<void> {
-    const { id } = this.planner.recheck(tx, plan);
-    await moveStorageVolume(tx, id, plan.to);
-    await volumeBackups.followOwner(tx, id, plan.to.name);
   }
 }
 

@@ -4,16 +4,12 @@ import type { Operation as OperationRecord } from '@incus/api/server/operation.j
 import type { StorageVolumePost, StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { volumeBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { deleteVolumeSnapshot, listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
-import {
-  moveStorageVolume,
-  type StorageVolumeRecord,
-  updateStorageVolume,
-} from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import type { ChangeEffect, ChangePlan } from '@incus/api/server/change-plan.js';
 import { demandInProject } from '../../access/authorizer.js';
 import { type Caller, link } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
@@ -69,9 +65,27 @@ export class MemberVolumeMoves {
     return (await this.local.post(caller, named, post)) ?? begin(() => Promise.resolve());
   }
 
+  /** @throws Fault as {@link move} would */
+  async preview(caller: Caller, named: NamedVolume, given: StorageVolumePost, target: string): Promise<readonly ChangeEffect[]> {
+    requireCustom(named);
+    const post = { ...given, name: given.name || named.name, pool: given.pool || named.pool };
+    const source = await this.store.read((view) => this.copies.find(view, caller, caller.project, named, post.source.location));
+    if (source !== undefined) return this.planner.effects(caller, await this.plan(caller, source, post), !post.volume_only);
+    if (target === this.thisMember.name || this.store.readNow((view) => sharedDriverOf(view, post.pool)) !== undefined)
+      return this.local.plan(caller, named, post);
+    const request = { method: 'POST', path: pathAt(caller, named, target, '/x-plan'), body: { action: 'move', move: post } } as const;
+    return (
+      await this.peers.ask<ChangePlan>(
+        this.store.readNow((view) => getNode(view, target)),
+        request,
+        caller,
+      )
+    ).effects;
+  }
+
   private async passOn(caller: Caller, named: NamedVolume, body: StorageVolumePost, target: string): Promise<() => Promise<void>> {
     const node = this.store.readNow((view) => getNode(view, target));
-    const path = `/1.0/${addressOf(named).map(encodeURIComponent).join('/')}?${new URLSearchParams({ project: caller.project, target })}`;
+    const path = pathAt(caller, named, target);
     const begun = await this.peers.ask<OperationRecord>(node, { method: 'POST', path, body }, caller);
     return () => this.peers.ended(node, begun, caller);
   }
@@ -107,13 +121,12 @@ export class MemberVolumeMoves {
     return {
       to,
       rows: (config, arrived) => async (tx) => {
-        const { id, description } = this.planner.recheck(tx, plan);
         requireMovable(tx, from);
+        const { id, description } = await this.planner.moveRows(tx, caller, plan, !dropsSnapshots);
         const snapshots = listVolumeSnapshots(tx, id);
         if (dropsSnapshots) for (const snapshot of snapshots) await deleteVolumeSnapshot(tx, snapshot.id);
         else if (snapshots.map(({ name }) => name).join('/') !== arrived.map(({ name }) => name).join('/'))
           throw conflict('The volume was changed during the request; try again');
-        await moveStorageVolume(tx, id, to);
         await updateStorageVolume(tx, id, { description, config });
         tx.emit(volumeEvent(caller, 'storage-volume-created', to, { type: 'custom' }));
         tx.emit(volumeEvent(caller, 'storage-volume-deleted', from));
@@ -122,7 +135,9 @@ export class MemberVolumeMoves {
   }
 }
 
+const pathAt = ({ project }: Caller, named: NamedVolume, target: string, below = ''): string =>
+  `/1.0/${addressOf(named).map(encodeURIComponent).join('/')}${below}?${new URLSearchParams({ project, target })}`;
+
 function requireMovable(view: View, volume: StorageVolumeRecord): void {
   refuseDependent(view, volume, 'Direct moves to a different member are');
-  if (volumeBackups.list(view, volume.id).length > 0) throw invalid('Volumes with backups cannot be moved to a different member');
 }

@@ -198,7 +198,10 @@ export class VolumeSinkService {
         tx.emit(volumeSnapshotEvent(caller, 'storage-volume-snapshot-created', target, snapshot.name, { type: 'custom' }));
       }
     };
-    await this.changes.run([{ records: refreshRecords(target, snapshots), apply, rows }, countedSizeStep(this.store, pool, volume)]);
+    await this.changes.runFor({ kind: 'volume', action: 'restore', object: volume, caller }, [
+      { records: refreshRecords(target, snapshots), apply, rows },
+      countedSizeStep(this.store, pool, volume),
+    ]);
     await reconcileVolumeSize(this.store, pool, volume);
   }
 

@@ -17,6 +17,7 @@ import {
 } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View, Tx } from '@incus/db/store/store.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { type Caller, link } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
@@ -34,6 +35,7 @@ import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { refuseInstanceSnapshot } from '../core/dependent-rules.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
+import { effect, shownVolume } from '../../changes/participant.js';
 
 interface Found {
   readonly volume: StorageVolumeRecord;
@@ -137,22 +139,28 @@ export class VolumeSnapshotsService {
     const found = await this.store.read((view) => this.findVolume(caller, view, named));
     const restore = async (volume: StorageVolumeRecord): Promise<void> => {
       if (volume.nodeId !== found.nodeId) throw conflict('The volume has moved to another cluster member. Retry');
-      await this.store.read((view) => {
-        if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances');
-        if (findVolumeSnapshot(view, volume.id, name) === undefined) throw notFound('Snapshot not found');
-      });
+      await this.store.read((view) => requireRestorable(view, volume, name));
       const apply = (): Promise<void> => driver.snapshots.restore(spec, snapshotRef(volume, name), caller.signal);
       const rows = async (tx: Tx): Promise<void> => {
         const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume)];
         tx.emit(lifecycleEvent(caller, { action: 'storage-volume-restored', path, project: volume.project, context: { snapshot: name } }));
       };
-      await this.changes.run([
+      await this.changes.runFor({ kind: 'volume', action: 'restore', object: volume, caller }, [
         { records: [{ kind: 'volume-restore', volume }], apply, rows },
         countedSizeStep(this.store, { driver, spec }, volume),
       ]);
       await reconcileVolumeSize(this.store, { driver, spec }, volume);
     };
     await this.kind.exclusive(found, restore, { onlyReads: false });
+  }
+
+  /** @throws Fault as the restore would */
+  async planRestore(caller: Caller, named: NamedVolume, name: string): Promise<ChangeEffect[]> {
+    requireCustom(named);
+    const volume = await this.store.read((view) => this.findVolume(caller, view, named));
+    this.store.readNow((view) => requireRestorable(view, volume, name));
+    const others = this.changes.effectsOf({ kind: 'volume', action: 'restore', object: volume, caller });
+    return [effect('replace', 'volume', shownVolume(volume), `by snapshot "${name}"`), ...others];
   }
 
   private findVolume(caller: Caller, view: View, named: NamedVolume): StorageVolumeRecord {
@@ -171,3 +179,8 @@ const shown = ({ project }: Caller, named: NamedVolume, snapshot: string): Opera
   project,
   resources: { storage_volume_snapshots: [link(project, ...addressOf(named), 'snapshots', snapshot)] },
 });
+
+function requireRestorable(view: View, volume: StorageVolumeRecord, snapshot: string): void {
+  if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances');
+  if (findVolumeSnapshot(view, volume.id, snapshot) === undefined) throw notFound('Snapshot not found');
+}

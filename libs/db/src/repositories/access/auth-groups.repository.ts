@@ -65,6 +65,10 @@ export interface GroupRole extends AuthRole {
   readonly group: string;
 }
 
+/** The roles of all groups on one instance or custom volume. */
+export const rolesOn = (view: View, kind: 'instance' | 'volume', id: number): AuthRole[] =>
+  view.all<AuthRole>(rolesWhere(kind === 'instance' ? 'r.instance_id = ?' : 'r.storage_volume_id = ?'), id);
+
 /** Roles on the instances, volumes and images that leave the database together with a cluster member. */
 export function rolesOnNode(view: View, nodeId: number): GroupRole[] {
   const sql = rolesWhere(`i.node_id = ? OR v.node_id = ? OR im.id IN (${ONLY_ON_NODE})`);

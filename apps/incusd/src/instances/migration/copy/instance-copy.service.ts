@@ -61,6 +61,7 @@ export class InstanceCopyService {
     const snapshots = copiesSnapshots(post, source) ? this.copier.snapshotsOf(source) : [];
     const what = { source, snapshots: snapshots.map(({ name }) => name), allowInconsistent: post.source.allow_inconsistent };
     await this.writer.write(caller, plan, {
+      copyOf: source.instance,
       snapshots: snapshots.map((snapshot) => ({
         ...snapshot,
         config: adoptedConfig(snapshot.config, instance.config),

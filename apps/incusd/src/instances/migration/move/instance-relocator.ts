@@ -6,10 +6,9 @@ import type { Caller } from '../../../access/caller.js';
 import { LocalMove } from './local-move.js';
 import { MoveCleanup } from './move-cleanup.js';
 import { MoveDeparture } from './move-departure.js';
-import { type MoveOptions, MovePlanner, type PlannedMove } from './move-planner.js';
+import { type MoveOptions, MovePlanner, type PlannedMove, requireMovableDependents } from './move-planner.js';
 import { MoveRecords } from './move-records.js';
 import type { Store } from '@incus/db/store/store.js';
-import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 import { demandDependentMoves } from '../../../storage/dependents/dependent-moves.js';
 import { StoreOf } from '../../../store.port.js';
 
@@ -35,9 +34,7 @@ export class InstanceRelocator {
   ): Promise<PlannedMove> {
     const planned = await this.planner.plan(instance, target, options);
     if (caller !== undefined) this.store.readNow((view) => demandDependentMoves(view, caller, planned.plan.dependents));
-    // Replication carries them to a different member, and has left this move to us.
-    if (planned.route !== 'local' || planned.isLive)
-      refuseDependentDisks(instance.devices, 'be moved like this', 'Stop it, and change only its member, or only its pool and project');
+    requireMovableDependents(instance, planned.route === 'local' && !planned.isLive);
     if (planned.route === 'local') {
       await this.cleanup.afterLocalMove(planned, await this.local.run(caller, planned, signal));
       return planned;

@@ -1,7 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
-import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findNodeById, getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -14,7 +13,8 @@ import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { refuseProtectedStart } from '../../core/security-keys.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { LiveMoves } from '../live/live-moves.service.js';
-import type { MoveOptions } from './move-planner.js';
+import { type MoveOptions, moveOf } from './move-planner.js';
+import { Participants } from '../../../changes/participants.js';
 
 /** Refuses moves that cannot work, before the instance is stopped or anything is copied. */
 @Injectable()
@@ -27,6 +27,7 @@ export class MoveChecks {
     @ForeignObjects private readonly foreign: ForeignObjects,
     @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(Participants) private readonly participants: Participants,
   ) {}
 
   /** @throws Fault `invalid` for a request that needs a stopped instance */
@@ -49,8 +50,9 @@ export class MoveChecks {
   /** @throws Fault if the instance cannot move to this member now */
   checkTarget(instance: InstanceRecord, target: NodeRecord, options: MoveOptions = {}): void {
     if (isWitness(target)) throw witnessHoldsNo(target.name, 'instances');
-    if (target.id !== this.thisMember.id && this.store.readNow((view) => instanceBackups.list(view, instance.id)).length > 0)
-      throw invalid('Instances with backups cannot be moved');
+    const { project = instance.project, name = instance.name, pool = this.specs.volumeOf(instance).pool, instanceOnly = false } = options;
+    const move = moveOf(undefined, instance, { pool, project, name, nodeId: target.id }, !instanceOnly);
+    this.store.readNow((view) => this.participants.check(view, move));
     const { whileRunning = 'refuse' } = options;
     if (this.runtime.isRunning(instance.id) && whileRunning === 'refuse') throw invalid('Instance must be stopped to be moved statelessly');
     if (this.runtime.isRunning(instance.id) && whileRunning === 'restart') refuseProtectedStart(instance);

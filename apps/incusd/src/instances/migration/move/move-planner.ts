@@ -11,6 +11,9 @@ import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { ClusterCpus } from '../../placement/cluster-cpus.service.js';
 import { type Changes, planRelocation, type Relocation } from '../../placement/relocation-plan.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
+import type { Caller } from '../../../access/caller.js';
+import type { Change, ChangeDetails } from '../../../changes/participant.js';
+import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 
 export interface MoveOptions extends Changes {
   /** What happens to a running instance: it is refused (the default); stopped, moved and started again; or migrated live. */
@@ -38,6 +41,23 @@ export interface PlannedMove {
   /** Snapshots that the move leaves out. A shared volume is not copied, so they arrive, and the target deletes them. */
   readonly unwanted: readonly string[];
   readonly onProgress: (bytes: number) => void;
+}
+
+/** A move as the participants see it. */
+export const moveOf = (
+  caller: Caller | undefined,
+  object: InstanceRecord,
+  to: ChangeDetails['move']['to'],
+  withSnapshots = true,
+): Change<'instance', 'move'> => ({
+  ...{ kind: 'instance', action: 'move' },
+  ...{ object, caller, to, withSnapshots },
+});
+
+/** Without replication, dependent volumes follow only a stopped instance on its member. @throws Fault */
+export function requireMovableDependents({ devices }: InstanceRecord, isStoppedAndLocal: boolean): void {
+  if (!isStoppedAndLocal)
+    refuseDependentDisks(devices, 'be moved like this', 'Stop it, and change only its member, or only its pool and project');
 }
 
 /** Validates the instance as it will be after a move, and chooses the route. */

@@ -1,6 +1,5 @@
-import { Injectable } from '@nestjs/common';
+import { Injectable, Inject } from '@nestjs/common';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instances/instance-moves.repository.js';
 import {
   deleteInstanceSnapshot,
@@ -15,7 +14,8 @@ import { InstanceVolumeSnapshots } from '../../../storage/instance-volumes/insta
 import { StoreOf } from '../../../store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { requireMovePlacement } from '../../core/placement-rules.js';
-import type { PlannedMove } from './move-planner.js';
+import { type PlannedMove, moveOf } from './move-planner.js';
+import { Participants } from '../../../changes/participants.js';
 
 /** The transactions of a move. Committing a move and calling it off delete the same row, so only one of them succeeds. */
 @Injectable()
@@ -23,6 +23,7 @@ export class MoveRecords {
   constructor(
     @StoreOf private readonly store: Store,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+    @Inject(Participants) private readonly participants: Participants,
   ) {}
 
   async begin({ move }: PlannedMove): Promise<void> {
@@ -42,6 +43,7 @@ export class MoveRecords {
     await this.store.transaction(async (tx) => {
       requireMovePlacement(tx, { before: instance, after, isScheduled: plan.isScheduled }, move.targetNodeId);
       await before?.(tx);
+      await this.participants.writeRows(tx, moveOf(caller, instance, { ...to, nodeId: move.targetNodeId }, kept.size > 0));
       for (const { id, name } of listInstanceSnapshots(tx, instance.id)) {
         if (kept.has(id)) continue;
         await deleteInstanceSnapshot(tx, id);
@@ -50,7 +52,6 @@ export class MoveRecords {
       commitMove(tx, move, from, to, after);
       await updateInstance(tx, instance.id, plan.profileProject, after);
       if (to.pool !== from.pool) for (const { id, devices } of plan.snapshots) setSnapshotDevices(tx, id, devices);
-      await instanceBackups.followOwner(tx, instance.id, to.name);
       tx.emit(eventOf(caller, 'instance-updated', after));
     });
   }

@@ -4,6 +4,7 @@ import type { InstancePost } from '@incus/api/instances/instance.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { demandInProject } from '../../../access/authorizer.js';
 import type { Caller } from '../../../access/caller.js';
 import { demandInstanceFiles, demandReferences } from '../../../access/referenced-objects.js';
@@ -17,6 +18,8 @@ import type { Changes } from '../../placement/relocation-plan.js';
 import { progressOn } from '../../../storage/migration/transfer-progress.js';
 import { MoveChecks } from './move-checks.js';
 import { resourcesOf } from '../../core/instance-resources.js';
+import type { MoveOptions } from './move-planner.js';
+import { MovePreviews } from './move-previews.js';
 
 /** Checks a request to move an instance, and begins the operation of a move to a different pool, project or member. */
 @Injectable()
@@ -28,6 +31,7 @@ export class MoveRequests {
     @Inject(MoveChecks) private readonly checks: MoveChecks,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(MovePreviews) private readonly previews: MovePreviews,
   ) {}
 
   /** Also applies to a migration to a different server. @param newName Empty if the name stays. */
@@ -40,6 +44,28 @@ export class MoveRequests {
   }
 
   async begin(caller: Caller, instance: InstanceRecord, post: InstancePost, target: string, newName: string): Promise<Operation> {
+    const { member, options } = await this.resolve(caller, instance, post, target, newName);
+    return this.operations.begin(caller, {
+      description: 'Migrating instance',
+      project: instance.project,
+      resources: resourcesOf(instance),
+      run: (operation, signal) =>
+        this.moves.move(caller, instance, member, { ...options, signal, onProgress: progressOn(operation, newName || instance.name) }),
+    });
+  }
+
+  async plan(caller: Caller, instance: InstanceRecord, post: InstancePost, target: string, newName: string): Promise<ChangeEffect[]> {
+    const { member, options } = await this.resolve(caller, instance, post, target, newName);
+    return this.previews.effects(caller, instance.id, member, options);
+  }
+
+  private async resolve(
+    caller: Caller,
+    instance: InstanceRecord,
+    post: InstancePost,
+    target: string,
+    newName: string,
+  ): Promise<{ readonly member: string; readonly options: MoveOptions }> {
     const project = post.project === '' ? instance.project : post.project;
     const isLeaving = project !== instance.project;
     if (isLeaving) demandInstanceFiles(caller, instance.project, instance.name);
@@ -61,21 +87,7 @@ export class MoveRequests {
       instanceOnly: post.instance_only,
       group: group === '' ? undefined : group,
     };
-    return this.operations.begin(caller, {
-      description: 'Migrating instance',
-      project: instance.project,
-      resources: resourcesOf(instance),
-      run: async (operation, signal) => {
-        const onProgress = progressOn(operation, newName === '' ? instance.name : newName);
-        await this.moves.move(caller, instance, node?.name ?? this.thisMember.name, {
-          ...changes,
-          whileRunning,
-          isRefresh: post.refresh === true,
-          signal,
-          onProgress,
-        });
-      },
-    });
+    return { member: node?.name ?? this.thisMember.name, options: { ...changes, whileRunning, isRefresh: post.refresh === true } };
   }
 
   private checkName(project: string, newName: string): void {

@@ -127,7 +127,11 @@ export class InstanceRefresh {
       if (keepsSize) await this.live.resizeRoot(instance, after, undo);
       await this.snapshots.requireCountedSize(this.specs.volumeOf(after));
     };
-    await this.changes.run([{ apply: applyDevices }, { records, apply: receive, rows }, { apply: resize }]);
+    await this.changes.runFor({ kind: 'instance', action: 'restore', object: instance, caller }, [
+      { apply: applyDevices },
+      { records, apply: receive, rows },
+      { apply: resize },
+    ]);
     await this.sizes.reconcileRoot(instance.id, { overrides: true });
     if (refreshed !== undefined) await this.live.reattach(instance, refreshed);
   }

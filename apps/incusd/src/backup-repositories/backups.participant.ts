@@ -1,0 +1,21 @@
+import { listBackupJobs } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { type Change, type ObjectKind, type Participant, effect } from '../changes/participant.js';
+
+const UNDER_OLD_NAME = { follow: 'The schedule follows the ID. Existing backups keep the name that they were made under' };
+
+const STANCES = {
+  rename: UNDER_OLD_NAME,
+  move: UNDER_OLD_NAME,
+  copy: { ignore: 'A copy that has the keys gets a schedule of its own' },
+  restore: { ignore: 'The next backup reads the new content' },
+  delete: {
+    follow: 'The schedule ends, and the backups stay',
+    effects: (view: View, { kind, object }: Change<ObjectKind, 'delete'>) =>
+      listBackupJobs(view).some((job) => job.kind === kind && job.objectId === object.id && job.succeededAt !== null)
+        ? [effect('keep', 'backup', object.name, 'in its repositories, until "incus backup delete"')]
+        : [],
+  },
+};
+
+export const BACKUPS: Participant = { tables: ['backup_jobs'], instance: STANCES, volume: STANCES };

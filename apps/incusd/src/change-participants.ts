@@ -1,0 +1,27 @@
+import type { INestApplication } from '@nestjs/common';
+import { APPLY } from './apply/apply.participant.js';
+import { BACKUPS } from './backup-repositories/backups.participant.js';
+import type { Participant } from './changes/participant.js';
+import { instanceDevices } from './instances/devices/devices.participant.js';
+import { InstanceDevices } from './instances/devices/instance-devices.js';
+import { EXPORTS } from './instances/exports/exports.participant.js';
+import { REPLICAS } from './replication/replicas.participant.js';
+import { DependentRemoval } from './storage/dependents/dependent-removal.js';
+import { DependentRestores } from './storage/dependents/dependent-restores.js';
+import { dependentVolumes } from './storage/dependents/dependents.participant.js';
+import { SNAPSHOTS } from './storage/snapshots/snapshots.participant.js';
+import { HISTORY } from './usage-history/history.participant.js';
+import { GROUP_ROLES } from './identity/groups/roles.participant.js';
+
+/** Every feature that keeps something about instances or custom volumes. Their locks are taken in this order. */
+export const changeParticipants = (nest: INestApplication): Participant[] => [
+  SNAPSHOTS,
+  EXPORTS,
+  dependentVolumes(nest.get(DependentRemoval), nest.get(DependentRestores)),
+  instanceDevices(nest.get(InstanceDevices)),
+  REPLICAS,
+  BACKUPS,
+  GROUP_ROLES,
+  HISTORY,
+  APPLY,
+];

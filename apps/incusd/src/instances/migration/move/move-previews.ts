@@ -1,0 +1,46 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../../access/caller.js';
+import { ChangeRunner } from '../../../changes/change-runner.js';
+import { effect, shownVolume, withRestart } from '../../../changes/participant.js';
+import type { Place } from '../../../changes/records.js';
+import { demandDependentMoves } from '../../../storage/dependents/dependent-moves.js';
+import { StoreOf } from '../../../store.port.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { MoveChecks } from './move-checks.js';
+import { type MoveOptions, MovePlanner, moveOf, requireMovableDependents } from './move-planner.js';
+
+/** Says what a move would do, by the checks and the planner of the move itself. */
+@Injectable()
+export class MovePreviews {
+  /** Set by replication. The custom volumes that it would carry along; undefined for a move that it leaves to `InstanceMoves`. */
+  carried: (id: number, target: NodeRecord, options: MoveOptions) => Promise<readonly Place[] | undefined> = () =>
+    Promise.resolve(undefined);
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(MoveChecks) private readonly checks: MoveChecks,
+    @Inject(MovePlanner) private readonly planner: MovePlanner,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
+  ) {}
+
+  /** @throws Fault as the move would */
+  async effects(caller: Caller, id: number, member: string, options: MoveOptions): Promise<ChangeEffect[]> {
+    const target = await this.checks.member(member);
+    const carried = await this.carried(id, target, options);
+    const instance = await this.checks.checkInTurn(id, target, options);
+    const { to, dependents } = await this.planner.validate(instance, target, { ...options, withVolumes: carried !== undefined });
+    this.store.readNow((view) => demandDependentMoves(view, caller, dependents));
+    const isRestarted = this.runtime.isRunning(id) && options.whileRunning !== 'live';
+    if (carried === undefined) requireMovableDependents(instance, target.id === instance.nodeId && !this.runtime.isRunning(id));
+    const onMember = target.id === instance.nodeId ? '' : ` on member "${target.name}"`;
+    return withRestart(instance, isRestarted, [
+      effect('move', 'instance', instance.name, `to "${to.name}" in project "${to.project}" and pool "${to.pool}"${onMember}`),
+      ...(carried ?? dependents.map(({ from }) => from)).map((volume) => effect('move', 'volume', shownVolume(volume))),
+      ...this.changes.effectsOf(moveOf(caller, instance, { ...to, nodeId: target.id }, options.instanceOnly !== true)),
+    ]);
+  }
+}
