@@ -7,7 +7,7 @@ import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { Journal } from './journal.js';
-import { describe, type JournalRecord, moveSubject, type Subject, subjectsOf } from './records.js';
+import { describe, type JournalRecord, moveSubject, type Subject, subjectsOf, placeOf } from './records.js';
 import { blockingRename, type Failure, Recovery, unfinished } from './recovery.js';
 import type { Change, ObjectKind } from './participant.js';
 import { Participants } from './participants.js';
@@ -31,6 +31,16 @@ export const leftEffects = (error: unknown): boolean =>
 /** No lock of an instance covers a name that is about to be taken or freed. */
 const namesOf = (record: JournalRecord): readonly Subject[] =>
   record.kind === 'instance-creation' || record.kind === 'instance-rename' ? subjectsOf(record) : [];
+
+const snapshotsOf = (record: JournalRecord): readonly string[] =>
+  'snapshot' in record ? [record.snapshot, ...('newName' in record ? [record.newName] : [])] : [];
+
+/** Data that could not be removed blocks only its own name, and the renames that would leave it behind. */
+function blocks(pending: JournalRecord, wanted: JournalRecord): boolean {
+  if (pending.kind === 'instance-creation') return pending.volume.pool === placeOf(wanted).pool;
+  if (pending.kind !== 'instance-snapshot' && pending.kind !== 'volume-snapshot') return true;
+  return 'snapshot' in wanted ? snapshotsOf(wanted).includes(pending.snapshot) : !/-(restore|update)$/.test(wanted.kind);
+}
 
 const nounOf = ({ kind }: JournalRecord): string => (kind.endsWith('snapshot') ? 'snapshot' : kind.replace('-creation', ''));
 
@@ -58,7 +68,10 @@ export class ChangeRunner {
     await this.names.runAll([...records, ...removed].flatMap(namesOf), async () => {
       // A deletion is the way out for an object whose recovery keeps failing.
       const stuck = await this.recovery.ofSubjects(removed.flatMap(subjectsOf));
-      await this.requireRecovered(records.flatMap(subjectsOf));
+      const blocking = (await this.recovery.ofSubjects(records.flatMap(subjectsOf))).find(({ record }) =>
+        records.some((one) => blocks(record, one)),
+      );
+      if (blocking !== undefined) throw unfinished(blocking);
       await this.journal.open([...records, ...removed]);
       // A record that may have replaced a pending one is left to recovery.
       const unused = new Set([...records, ...(stuck.length === 0 ? removed : [])]);
@@ -68,7 +81,9 @@ export class ChangeRunner {
         await this.finish(records, removed, open);
       } finally {
         for (const record of open) if (!unused.has(record)) this.defer(record);
-        for (const record of open) if (unused.has(record)) this.journal.close(record);
+        for (const record of unused) this.journal.close(record);
+        // The step may have failed because a volume without a row has that name.
+        if (unused.size > 0) await this.journal.sync();
       }
     });
   }
@@ -99,6 +114,7 @@ export class ChangeRunner {
     const undo = (): Promise<void> => this.end(record, () => this.recovery.conclude(record, false));
     await this.begin(record);
     await work().catch(async (error: unknown) => {
+      if (isUnknownOutcome(error)) this.recovery.doubt();
       if (isDeferred(error)) this.defer(record);
       else await Promise.allSettled([undo()]);
       throw error;
@@ -120,6 +136,7 @@ export class ChangeRunner {
       throw error;
     });
     this.journal.close(record);
+    if (record.kind === 'daemon-storage-move') await this.journal.sync();
     return result;
   }
 
@@ -140,6 +157,7 @@ export class ChangeRunner {
     } catch (error) {
       if (!isUnknownOutcome(error)) throw error;
       // Nothing is undone until the rows can decide.
+      this.recovery.doubt();
       progress.undo.commit();
       progress.unused.clear();
       throw error;

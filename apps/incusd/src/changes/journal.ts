@@ -76,6 +76,11 @@ export class Journal {
     }
   }
 
+  /** For deleted records that must not come back: their recovery would remove what is not ours. */
+  sync(): Promise<void> {
+    return this.local.journal.sync();
+  }
+
   /** Makes an open record pending. */
   leave(record: JournalRecord): void {
     const key = keyOf(record);

@@ -51,8 +51,12 @@ test('the plans of a stopped instance name its snapshots, exports and volumes', 
   ]);
   expect(await plan(WEB, { action: 'restore', snapshot: 's' })).toEqual(['replace instance web', 'replace volume pool/db']);
   expect(await plan(WEB, { action: 'move', move: { name: 'www' } })).toEqual(['move instance web']);
-  expect(await plan(WEB, { action: 'move', move: { migration: true, pool: 'other', instance_only: true } })).toEqual([
-    ...['move instance web', 'delete snapshot web/s', 'move export web/b'],
+  expect(await plan(WEB, { action: 'move', move: { migration: true, pool: 'other', instance_only: true } })).toContain(
+    'without its snapshots',
+  );
+  const Devices = { db: { type: 'disk', pool: 'other', source: 'db', path: '/db', dependent: 'true' } };
+  expect(await plan(WEB, { action: 'move', move: { migration: true, pool: 'other', Devices } })).toEqual([
+    ...['move instance web', 'move volume pool/db', 'move snapshot web/s', 'move export web/b'],
   ]);
 });
 

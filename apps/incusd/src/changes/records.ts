@@ -93,14 +93,13 @@ export function subjectsOf(record: JournalRecord): readonly Subject[] {
       return [volumeSubject(record.volume), volumeSubject(record.to)];
     case 'volume-restore':
       return [volumeSubject(record.volume), ...(record.decidedBy === undefined ? [] : [dependentsSubject(record.decidedBy.instanceId)])];
-    case 'pool-creation':
-      return [subject('pool', record.name)];
     case 'bucket-creation':
     case 'gateway-change':
       return [bucketSubject(record.bucket)];
     // No request has to wait for these.
     case 'instance-freeze':
     case 'daemon-storage-move':
+    case 'pool-creation':
       return [];
   }
 }

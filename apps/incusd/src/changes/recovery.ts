@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { type Fault, faultFrom } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { Store } from '@incus/db/store/store.js';
+import { storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { Log } from '../log.js';
 import { Retries } from '../retries.js';
 import { StoreOf } from '../store.port.js';
@@ -39,6 +40,9 @@ export const unfinished = ({ record, error }: Failure): Fault => faultFrom(`An e
 @Injectable()
 export class Recovery {
   private handlers: RecordHandlers | undefined;
+  /** Counts the events after which a transaction of this member may still be committed. The first is the end of the last daemon. */
+  private doubts = 1;
+  private fencedDoubts = 0;
   private readonly retries = new Retries<string>((record, error) =>
     this.log.warn({ err: error, record }, 'could not complete an interrupted change; retrying'),
   );
@@ -51,6 +55,11 @@ export class Recovery {
 
   register(handlers: RecordHandlers): void {
     this.handlers = handlers;
+  }
+
+  /** Call after a commit with an unknown outcome. */
+  doubt(): void {
+    this.doubts++;
   }
 
   /** Does not wait for a running attempt, which may depend on a silent pool. The next start repeats it. */
@@ -126,13 +135,29 @@ export class Recovery {
   private recover(pending: JournalRecord): Promise<void> {
     return this.journal.resolve(pending, async (record) => {
       const handler = this.handlerOf(record);
-      // A commit with an unknown outcome may not have reached this member yet.
-      await this.store.caughtUp(CATCH_UP_MS);
+      await this.catchUp();
+      if (this.hasLostPool(record)) return this.log.warn({ record: keyOf(record) }, 'dropped an interrupted change of a deleted pool');
       const isCommitted = this.store.readNow((view) => handler.isCommitted(view, record));
       if (isCommitted) await handler.redo?.(record);
       await this.conclude(record, isCommitted);
       this.log.info({ record: keyOf(record) }, 'completed an interrupted change');
     });
+  }
+
+  /** Afterwards the rows can decide. */
+  private async catchUp(): Promise<void> {
+    const { doubts, store } = this;
+    await store.caughtUp(Math.max(CATCH_UP_MS, store.readPatienceMs));
+    // The log of a single server has no entries that others could commit later.
+    if (this.fencedDoubts === doubts || store.log.status().members.length === 1) return;
+    await store.fence();
+    this.fencedDoubts = Math.max(this.fencedDoubts, doubts);
+  }
+
+  /** The records of pools and gateways have the configuration that their handlers need. */
+  private hasLostPool(record: JournalRecord): boolean {
+    if (record.kind === 'pool-creation' || record.kind === 'gateway-change') return false;
+    return !this.store.readNow(storagePoolNames).includes(placeOf(record).pool);
   }
 
   private async retry(record: JournalRecord): Promise<void> {
@@ -141,6 +166,8 @@ export class Recovery {
       const renames = this.journal.pending().filter((one) => isRename(one) && concerns(one, subjectsOf(record)));
       for (const one of isRename(record) ? [record] : [...renames, record]) await this.recover(one);
     };
+    // Requests must not wait behind a retry that waits for a quorum.
+    await this.catchUp();
     await (this.handlerOf(record).lock?.(record, work) ?? work());
   }
 

@@ -20,6 +20,7 @@ import { Turns } from './turns.js';
 import { viewOf } from './views.js';
 import { encodeCommand } from './write-set.js';
 import { peekCaptured } from './capture.js';
+import { reserveBlock } from './id-allocator.js';
 
 export type { AnnouncedEvent, Commit, CommittedEvent, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
 
@@ -359,6 +360,14 @@ export class Store implements LogSink {
       if (changes.length > 0) check.run(viewOf(reader, tx.revision), tx, changes);
       return result;
     });
+  }
+
+  /**
+   * Commits a write without meaning. A transaction of this member whose outcome was unknown has then been applied or dropped, which a
+   * read does not ensure: it ignores entries that the leader has not committed yet.
+   */
+  async fence(): Promise<void> {
+    await this.transaction(async (tx) => reserveBlock(tx, 'instances_moves', 1));
   }
 
   private uncheckedTransaction<T>(work: (tx: Tx) => Promise<T>): Promise<T> {

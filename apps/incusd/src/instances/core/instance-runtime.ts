@@ -150,9 +150,13 @@ export class InstanceRuntime {
   }
 
   forRecovery(id: number, work: () => Promise<void>): Promise<void> {
+    const locked = (): Promise<void> => {
+      this.activities.set(id, 'update');
+      return work().finally(() => this.activities.delete(id));
+    };
     return this.locks.run(
       id,
-      work,
+      locked,
       lockWait({ timeoutMs: LOCK_TIMEOUT_MS }, () => conflict('The instance is busy')),
     );
   }

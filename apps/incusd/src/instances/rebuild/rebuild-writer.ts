@@ -13,6 +13,7 @@ import { eventOf } from '../core/instance-events.js';
 import type { RebuildPlan } from './rebuild-planner.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { effect } from '../../changes/participant.js';
+import { InstanceVolumeTransfers } from '../../storage/instance-volumes/instance-volume-transfers.port.js';
 
 /** Carries out a rebuild. The new files are unpacked into a temporary volume first. The old ones are kept until the rows are committed. */
 @Injectable()
@@ -22,6 +23,7 @@ export class RebuildWriter {
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+    @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
   ) {}
 
   effects(caller: Caller, instance: InstanceRecord): ChangeEffect[] {
@@ -58,6 +60,8 @@ export class RebuildWriter {
     const options = { ownerUid, still: (copy: () => Promise<void>): Promise<void> => copy(), signal };
     await this.changes.during({ kind: 'instance-creation', volume: made }, async () => {
       await this.volumes.create(made, files, ownerUid, () => undefined, signal);
+      // The exchange syncs the pool, and a running instance is down for that time.
+      await this.transfers.flush(made);
       await exchange(() => this.snapshots.replace({ volume: made, snapshot: undefined }, volume, [], options));
     });
   }

@@ -80,9 +80,12 @@ export class RunningRebuild {
       });
     } catch (error) {
       if (!isUnknownOutcome(error)) throw error;
-      // The guest must not keep running on files whose fate is open.
-      if (!hasGeneration(await this.store.read((view) => findInstanceById(view, id)), plan))
-        throw new Fault('unavailable', 'The cluster did not save the update', {}, { cause: error });
+      const isSaved = await this.store.read((view) => hasGeneration(findInstanceById(view, id), plan)).catch(() => false);
+      if (isSaved) return;
+      // The guest must not keep running on files that recovery may still discard.
+      await Promise.allSettled([this.runs.stop(plan.instance)]);
+      this.runs.end(plan.instance);
+      throw error;
     }
   }
 

@@ -3,6 +3,7 @@ import { conflict } from '@incus/base/fault.js';
 import { findInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { type InstanceRecord, findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import { type RecordHandlers, reconciling } from '../../changes/record-handler.js';
 import type { JournalRecord, RootVolume } from '../../changes/records.js';
 import { instancePlace } from '../../storage/core/export-place.js';
@@ -60,7 +61,11 @@ export class InstanceHandlers {
         this.store.readNow((view) => isRestored(view, record)) ? this.volumes.isShared(record.volume) : !this.isRunning(record.volume),
     };
     return {
-      'instance-creation': { isCommitted: (view, { volume }) => rowOf(view, volume) !== undefined, undo: (record) => this.remove(record) },
+      'instance-creation': {
+        isCommitted: (view, { volume }) =>
+          Object.values(rowOf(view, volume)?.expandedDevices ?? {}).some((one) => isRootDisk(one) && one['pool'] === volume.pool),
+        undo: (record) => this.remove(record),
+      },
       'instance-rename': {
         lock,
         // A different instance may have taken the former name since.
@@ -81,14 +86,15 @@ export class InstanceHandlers {
 
   private async remove({ volume, instanceId }: JournalRecord<'instance-creation'>): Promise<void> {
     if (instanceId !== undefined) await this.runtime.driver(volume.type).forget({ id: instanceId, key: volumeAt(volume).key });
-    await this.exports.removeAll(instancePlace(volumeAt(volume).key));
+    // Exports are kept by name, which a different instance may have taken.
+    if (this.instanceAt(volume) === undefined) await this.exports.removeAll(instancePlace(volumeAt(volume).key));
     await this.volumes.remove(volumeAt(volume));
   }
 
   private async rename(from: RootVolume, to: RootVolume): Promise<void> {
     // The files belong to a different instance.
     if (this.store.readNow((view) => this.volumes.isOwned(view, from))) return;
-    await this.exports.follow(instancePlace(volumeAt(from).key), instancePlace(volumeAt(to).key));
+    await this.exports.followIfFree(instancePlace(volumeAt(from).key), instancePlace(volumeAt(to).key));
     await this.volumes.finishRename(volumeAt(from), volumeAt(to));
   }
 

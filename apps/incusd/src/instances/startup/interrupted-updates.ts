@@ -14,6 +14,7 @@ import type { JournalRecord } from '../../changes/records.js';
 @Injectable()
 export class InterruptedUpdates {
   private readonly ended: InstanceRecord[] = [];
+  private stopping: AbortSignal | undefined;
   /** The generation IDs of the updates that the previous daemon was running. */
   private interrupted = new Set<string>();
 
@@ -40,10 +41,13 @@ export class InterruptedUpdates {
     if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL);
     this.interrupted.delete(generation);
     this.ended.push(instance);
+    // A late recovery holds the instance's lock, so this start follows it.
+    if (this.stopping !== undefined) this.startAgain(this.stopping);
   }
 
   /** In the background. These instances ran before their update, so `boot.autostart=false` does not keep them stopped. */
   startAgain(stopping: AbortSignal): void {
+    this.stopping = stopping;
     for (const instance of this.ended.splice(0))
       if (!wantsAutostart(instance) && instance.config['volatile.last_state.power'] === 'RUNNING')
         this.power

@@ -17,7 +17,7 @@ import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
 import { planOn } from '../core/own-plan.js';
 import type { VolumeTrees } from '../core/volume-trees.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner, isUnknownOutcome } from '../../changes/change-runner.js';
 import type { Step } from '../../changes/step.js';
 
 /** The data has travelled already, so this is worth a longer wait than a request. */
@@ -51,6 +51,7 @@ export class RescuedSnapshots {
       this.store
         .transaction((tx) => this.insertRows(tx, rescue, name))
         .catch(async (error: unknown) => {
+          if (isUnknownOutcome(error)) throw error;
           // The rows of an earlier attempt may have been committed instead of these, with the same content.
           if (!(await this.store.read((view) => volumes.some(({ volume }) => findVolumeSnapshot(view, volume.id, name) !== undefined))))
             throw error;

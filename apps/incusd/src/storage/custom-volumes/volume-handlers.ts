@@ -72,7 +72,7 @@ export class VolumeHandlers {
   private async rename(from: CustomVolume, to: CustomVolume, isUndo = false): Promise<void> {
     // After a commit, a new volume may have taken the former name.
     if (!isUndo && this.store.readNow((view) => this.row(view, from)) !== undefined) return;
-    await this.exports.follow(volumePlace(keyOf(from)), volumePlace(keyOf(to)));
+    await this.exports.followIfFree(volumePlace(keyOf(from)), volumePlace(keyOf(to)));
     if (from.pool !== to.pool) return;
     const { driver, spec } = this.mounts.usable(from.pool);
     await driver.volumes.finishRename(spec, refOf(keyOf(from)), refOf(keyOf(to)));

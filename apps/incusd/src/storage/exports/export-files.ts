@@ -8,6 +8,7 @@ import { DaemonFolders } from '../core/daemon-folders.js';
 import type { ExportPlace } from '../core/export-place.js';
 import type { OwnerKey } from '../core/owner-key.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { conflict } from '@incus/base/fault.js';
 
 /** Prefix of temporary files for imports and exports, as in Incus. */
 const WORKING_PREFIX = 'incus_backup_';
@@ -85,14 +86,24 @@ export class ExportFiles {
     await rm(this.folder(place), { recursive: true, force: true });
   }
 
-  /** Moves the backups of a renamed owner. Safe to repeat, in either direction, and without any backups. */
+  /** Moves the exports of a renamed owner, if it has any. @throws Fault `conflict` if those of a former owner are in that place */
   async follow(from: ExportPlace, to: ExportPlace): Promise<void> {
+    if (!(await this.followIfFree(from, to)))
+      throw conflict(`Directory "backups/${to}" of the server has the backups of a former object of that name. Move or delete it`);
+  }
+
+  /** For recovery: safe to repeat, and in either direction. @returns false if both places have files, which then stay */
+  async followIfFree(from: ExportPlace, to: ExportPlace): Promise<boolean> {
     try {
       await lstat(this.folder(from));
       await mkdir(dirname(this.folder(to)), { recursive: true, mode: 0o700 });
       await rename(this.folder(from), this.folder(to));
+      await sync(dirname(this.folder(to)));
+      return true;
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(code)) throw error;
+      return code === 'ENOENT';
     }
   }
 

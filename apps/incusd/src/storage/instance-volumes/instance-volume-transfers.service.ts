@@ -72,6 +72,8 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
       if (order.refresh) undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, ref));
       else undo.add('remove the volume', () => this.volumes.remove(volume));
       await driver.volumes.prepare(spec, ref, ownerUid);
+      // The source of a move is deleted next.
+      if (!order.refresh) await this.flush(volume);
       this.links.link(volume, driver.volumes.path(spec, ref));
       this.links.followSnapshots(volume, driver.snapshots.directory(spec, ref));
     });

@@ -23,7 +23,12 @@ export class PoolLeftovers {
 
   readonly handler: RecordHandler<'pool-creation'> = {
     isCommitted: (_view, { name }) => this.known.byName().has(name),
-    undo: async (pool) => (await this.drivers.require(pool.driver)).pools.abandon(this.known.specOf(pool)),
+    undo: async (pool) =>
+      (await this.drivers.require(pool.driver)).pools.abandon(this.known.specOf(pool)).catch((error: unknown) => {
+        // It holds something, and a retry would not change that.
+        if (!(error instanceof Fault && error.kind === 'conflict')) throw error;
+        this.log.warn({ err: error, pool: pool.name }, 'left the storage of an unfinished pool as it is');
+      }),
   };
 
   /** Call it before the pools are mounted. */

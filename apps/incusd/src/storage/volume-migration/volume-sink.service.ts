@@ -155,6 +155,8 @@ export class VolumeSinkService {
     await this.changes.run([
       { records: [{ kind: 'volume-creation', volume: target }], apply, rows: move?.rows(config, snapshots) ?? rows },
       countedSizeStep(this.store, pool, { ...target, config }),
+      // The source of a move is deleted next.
+      { apply: async () => pool.driver.volumes.flush?.(pool.spec, refOf(target)) },
     ]);
   }
 

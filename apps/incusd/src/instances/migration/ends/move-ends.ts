@@ -114,7 +114,7 @@ export class MoveEnds {
     const ends = this.journal.list('instance-move').flatMap((end) => (end.token === token ? [volumeAt(end.volume)] : []));
     const hasRow = ends.map((volume) => this.store.readNow((view) => isVolumeOf(view, this.thisMember.id, volume)));
     const [from, to] = [ends[hasRow.indexOf(false)], ends[hasRow.indexOf(true)]];
-    if (from !== undefined && to !== undefined) await this.backups.follow(instancePlace(from.key), instancePlace(to.key));
+    if (from !== undefined && to !== undefined) await this.backups.followIfFree(instancePlace(from.key), instancePlace(to.key));
   }
 
   /** A live-migrated VM is paused at both ends until this resumes or ends it. */

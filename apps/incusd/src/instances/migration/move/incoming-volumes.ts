@@ -55,8 +55,6 @@ export class IncomingVolumes {
 
   async receive(offer: Offer, { instance, volume, type }: ArrivalPlan, channel: WebSocketChannel, signal: AbortSignal): Promise<void> {
     const order = { channel, type, snapshots: offer.snapshots, refresh: false, twice: false, signal, onProgress: () => undefined };
-    if (offer.live === 'shared') return;
-    await this.transfers.receive(volume, order, this.idMaps.rootUid(instance.type, instance.expandedConfig));
-    await this.transfers.flush(volume);
+    if (offer.live !== 'shared') await this.transfers.receive(volume, order, this.idMaps.rootUid(instance.type, instance.expandedConfig));
   }
 }

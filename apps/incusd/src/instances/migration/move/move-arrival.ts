@@ -37,7 +37,10 @@ export class MoveArrival {
     const { instance, volume, type } = plan;
     const end = moveEnd('arrival', volume, offer.token);
     const undo = new Undo();
-    await this.ends.begin(end);
+    await this.ends.begin(end).catch((error: unknown) => {
+      release();
+      throw error;
+    });
     let belongsHere = false;
     try {
       await sendDocument(channel, { type, live: live !== undefined });
