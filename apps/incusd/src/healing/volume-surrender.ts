@@ -30,7 +30,7 @@ export class VolumeSurrender {
   private readonly lease: MemberLease;
   private hasSurrendered = false;
   private endRounds = (): void => undefined;
-  /** IDs of volumes. One may wait long for its turn, which must not delay the others. */
+  /** IDs of volumes. One may wait long for the lock, which must not delay the others. */
   private readonly underway = new Set<number>();
   private readonly lanes = new Locks();
   private isStopped = false;
@@ -40,7 +40,7 @@ export class VolumeSurrender {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Settings { paths }: Settings,
     @Log private readonly log: Log,
@@ -71,7 +71,7 @@ export class VolumeSurrender {
     for (const volume of this.mounts.namesToSurrender.flatMap((pool) => this.store.readNow((view) => listStorageVolumes(view, pool)))) {
       if (volume.nodeId !== this.thisMember.id || this.underway.has(volume.id)) continue;
       this.underway.add(volume.id);
-      void this.inTurn(volume)
+      void this.locked(volume)
         .catch((error: unknown) =>
           this.log.error({ err: error, pool: volume.pool, volume: volume.name }, 'could not release or take back a volume'),
         )
@@ -79,13 +79,13 @@ export class VolumeSurrender {
     }
   }
 
-  private async inTurn(volume: StorageVolumeRecord): Promise<void> {
+  private async locked(volume: StorageVolumeRecord): Promise<void> {
     if (volume.type === 'custom') {
       const isInUse = (): boolean =>
         this.daemonVolumes.isExactly(volume) ||
         this.store.readNow((view) => attachmentsOf(view, volume)).some(({ instance }) => this.runtime.isRunning(instance.id));
       if (!isInUse())
-        await this.turns.run(volume, () => this.followLease(volume, isInUse), {
+        await this.locks.run(volume, () => this.followLease(volume, isInUse), {
           givesUp: true,
           ...(this.isExpired ? { urgent: 'attach' } : {}),
         });

@@ -20,12 +20,12 @@ const BUILD_PREFIX = 'incus_build_';
  * The image files of this member: INCUS_DIR/images/FINGERPRINT, and FINGERPRINT.rootfs where the image has two.
  *
  * 1. A file under its final name is complete: it gets there by a rename within the same file system.
- * 2. Whoever adds or removes the files of a fingerprint holds its turn ({@link exclusive}).
+ * 2. Whoever adds or removes the files of a fingerprint holds its lock ({@link exclusive}).
  * 3. Anything without a record in the database is a leftover and goes at the next start ({@link prune}).
  */
 @Injectable()
 export class ImageFileStore {
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
 
   constructor(
     @Settings private readonly settings: Settings,
@@ -33,7 +33,7 @@ export class ImageFileStore {
   ) {}
 
   exclusive<T>(fingerprint: string, work: () => Promise<T>): Promise<T> {
-    return this.folders.use('images', () => this.turns.run(fingerprint, work));
+    return this.folders.use('images', () => this.locks.run(fingerprint, work));
   }
 
   /** Runs `work`, which reads or writes in the directory, while the images stay where they are. */

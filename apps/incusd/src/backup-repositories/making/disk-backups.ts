@@ -37,7 +37,7 @@ interface Reading {
 /** Backs up VMs and the custom volumes that are disks. For each, this member keeps the list of its blocks at the last backup. */
 @Injectable()
 export class DiskBackups {
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -103,7 +103,7 @@ export class DiskBackups {
     request: { readonly quiesce: boolean; readonly atMoment?: () => Promise<void>; readonly signal: AbortSignal },
     work: (reading: Reading) => Promise<T>,
   ): Promise<T> {
-    return this.turns.run(String(volume.id), async () => {
+    return this.locks.run(String(volume.id), async () => {
       const [path, mark] = [this.listOf(volume.id), randomUUID()];
       const stored = await BlockList.load(path);
       const disks = [{ volume, reader: READER, mark, since: stored?.mark }];

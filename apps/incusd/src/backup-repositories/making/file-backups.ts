@@ -44,7 +44,7 @@ export class FileBackups {
   }
 
   private async fromCapture(subject: Subject, order: BackupOrder): Promise<SavedSnapshot> {
-    const { described, capture } = await this.holds.inTurn(subject, async () => {
+    const { described, capture } = await this.holds.locked(subject, async () => {
       const now = this.descriptions.of(subject);
       const { driver, spec } = now.pool;
       const take = () => driver.snapshots.capture(spec, refOf(now.volume), order.signal);
@@ -107,7 +107,7 @@ export class FileBackups {
     const signal = AbortSignal.any([order.signal, late.signal]);
     // Nothing is held while restic waits for a lock.
     const around = (attempt: () => Promise<void>): Promise<void> =>
-      this.holds.inTurn(subject, async () => {
+      this.holds.locked(subject, async () => {
         const now = this.descriptions.of(subject);
         const freezes = this.freezes(now);
         const limitMs = draft === undefined ? SHORT_HOLD_MS : freezes ? FREEZE_MS_MAX : undefined;

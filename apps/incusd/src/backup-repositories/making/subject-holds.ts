@@ -15,15 +15,15 @@ import type { Subject } from '../core/subjects.js';
 export class SubjectHolds {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(InstanceSnapshotKind) private readonly instanceTurns: InstanceSnapshotKind,
-    @Inject(VolumeLocks) private readonly volumeTurns: VolumeLocks,
+    @Inject(InstanceSnapshotKind) private readonly instances: InstanceSnapshotKind,
+    @Inject(VolumeLocks) private readonly volumeLocks: VolumeLocks,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(RunningCopies) private readonly copies: RunningCopies,
   ) {}
 
   /** Runs `work` while nothing restores, renames, moves or deletes the subject. */
-  inTurn<T>(subject: Subject, work: () => Promise<T>): Promise<T> {
-    return subject.kind === 'instance' ? this.instanceTurns.exclusive(subject.instance, work) : this.volumeTurns.run(subject.volume, work);
+  locked<T>(subject: Subject, work: () => Promise<T>): Promise<T> {
+    return subject.kind === 'instance' ? this.instances.exclusive(subject.instance, work) : this.volumeLocks.run(subject.volume, work);
   }
 
   /** The running instances that can write to the subject. Those of other members cannot be frozen from here. */
@@ -40,10 +40,10 @@ export class SubjectHolds {
     };
   }
 
-  /** Runs `work` with the subject's writers frozen. Must be called in its turn. */
+  /** Runs `work` with the subject's writers frozen. Must be called while holding its lock. */
   frozen<T>(caller: Caller | undefined, subject: Subject, work: () => Promise<T>): Promise<T> {
     if (subject.kind === 'instance') return this.copies.still(caller, subject.instance, work);
-    // With a limit on the wait: an instance may be waiting for the volume's turn.
+    // With a limit on the wait: an instance may be waiting for the volume's lock.
     const freezing = (inner: () => Promise<T>, instance: InstanceRecord) => (): Promise<T> =>
       this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.copies.still(caller, instance, inner));
     return this.writers(subject).here.reduceRight(freezing, work)();

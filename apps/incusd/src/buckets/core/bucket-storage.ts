@@ -39,16 +39,16 @@ export interface BucketStorage {
   validate(bucket: Omit<BucketSpec, 'project'>): void;
   /** Serializes the changes of a bucket on this member. First completes what an earlier failure has left. */
   locked<T>(bucket: BucketName, work: () => Promise<T>): Promise<T>;
-  /** Call it in turn. @param insertRows Gets the keys with their final credentials. */
+  /** Call it while holding the lock. @param insertRows Gets the keys with their final credentials. */
   create(
     bucket: BucketSpec,
     content: BucketContent,
     signal: AbortSignal,
     insertRows: (keys: readonly StorageBucketKey[]) => Promise<void>,
   ): Promise<void>;
-  /** Call it in turn. */
+  /** Call it while holding the lock. */
   update(bucket: BucketRecord, config: ConfigMap, commit: Commit): Promise<void>;
-  /** Call it in turn. */
+  /** Call it while holding the lock. */
   remove(bucket: BucketRecord, commit: Commit): Promise<void>;
   changeKey(bucket: BucketRecord, change: KeyChange, commit: Commit): Promise<void>;
   /** Passes the objects to `work`, in the order of their keys. */

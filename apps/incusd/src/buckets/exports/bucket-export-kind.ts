@@ -59,7 +59,7 @@ export class BucketExportKind implements ExportKind<BucketRecord> {
     return false;
   }
 
-  /** Clients keep writing. Each object is packed as it was when its turn came. */
+  /** Clients keep writing. Each object is packed as it was when it got the lock. */
   async pack({ id }: BucketRecord, order: PackOrder): Promise<void> {
     const { bucket, keys } = this.store.readNow((view) => ({ bucket: getBucketById(view, id), keys: listBucketKeys(view, id) }));
     const { name, pool } = bucket;

@@ -81,7 +81,7 @@ export class MultipartUploads {
     signal: AbortSignal,
     expected: Expected = {},
   ): Promise<ObjectMeta> {
-    return this.store.inTurn(`upload ${upload.id}`, async () => {
+    return this.store.locked(`upload ${upload.id}`, async () => {
       const attributes = attributesOf(await this.get(upload));
       const md5 = createHash('md5');
       let bytes = 0;
@@ -103,7 +103,7 @@ export class MultipartUploads {
   }
 
   abort(upload: Upload): Promise<void> {
-    return this.store.inTurn(`upload ${upload.id}`, async () => {
+    return this.store.locked(`upload ${upload.id}`, async () => {
       await this.get(upload);
       await this.discard(upload.id);
     });

@@ -23,7 +23,7 @@ const LANES = 4;
 
 /** One page of a listing. Pages of one bucket are made one at a time, which bounds their memory. */
 export const listObjects = (store: ObjectStore, order: ListOrder, signal: AbortSignal): Promise<Page> =>
-  store.inTurn('listing', () => readPage(store, order, signal));
+  store.locked('listing', () => readPage(store, order, signal));
 
 async function readPage(store: ObjectStore, order: ListOrder, signal: AbortSignal): Promise<Page> {
   const [prefix, delimiter, after] = [bytesOf(order.prefix), bytesOf(order.delimiter), bytesOf(order.after)];

@@ -47,7 +47,7 @@ export class ObjectStore {
   readonly space = new BucketSpace();
   readonly data: string;
   private readonly staging: ObjectStaging;
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
   private counting: Promise<void> | undefined;
 
   private constructor(
@@ -70,8 +70,8 @@ export class ObjectStore {
     return store;
   }
 
-  inTurn<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.turns.run(name, work);
+  locked<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.locks.run(name, work);
   }
 
   /**
@@ -80,7 +80,7 @@ export class ObjectStore {
    */
   async awaitCount(signal?: AbortSignal, starts = true): Promise<void> {
     if (starts && this.space.needsCount)
-      this.counting ??= this.turns
+      this.counting ??= this.locks
         .run(CHANGES, async () => void (this.space.used = await measure(this.data, this.closing)))
         .finally(() => (this.counting = undefined));
     const { counting } = this;
@@ -95,7 +95,7 @@ export class ObjectStore {
 
   async read(key: string): Promise<OpenObject | undefined> {
     const path = join(this.data, fileOf(key));
-    const [stored, file] = await this.turns.run(path, async () =>
+    const [stored, file] = await this.locks.run(path, async () =>
       (await isReal(dirname(path))) ? ([await storedMeta(path), await openPlain(path)] as const) : [],
     );
     if (file === undefined) return undefined;
@@ -133,12 +133,12 @@ export class ObjectStore {
       const modified = (options.modifiedAt ?? new Date()).toISOString();
       const meta = { ...options.attributes, etag: options.etag ?? md5, size: content.bytes, last_modified: modified, key };
       await this.staging.write(`${staged}${META}`, contentOf(JSON.stringify(meta)));
-      await this.turns.run(CHANGES, async () => {
+      await this.locks.run(CHANGES, async () => {
         await options.precondition?.();
         // The reservation relies on the former object, which may have been deleted since.
         if (replaced > 0) this.space.require(Math.min(charge, replaced) - (await this.chargeAt(path)));
         await this.makeParents(key);
-        await this.turns.run(path, () => this.publish(key, staged, content.bytes));
+        await this.locks.run(path, () => this.publish(key, staged, content.bytes));
         release();
       });
       return meta;
@@ -157,11 +157,11 @@ export class ObjectStore {
   /** Needs no free space. A missing object is no error. */
   async remove(key: string, precondition?: () => Promise<void>): Promise<void> {
     const path = join(this.data, fileOf(key));
-    const changed = await this.turns.run(CHANGES, async () => {
+    const changed = await this.locks.run(CHANGES, async () => {
       await precondition?.();
       const stats = (await isReal(dirname(path))) ? await ifPresent(lstat(path)) : undefined;
       if (stats?.isFile() !== true) return undefined;
-      await this.turns.run(path, async () => {
+      await this.locks.run(path, async () => {
         await unlink(path);
         noteEntry(path, 'file', false);
         this.space.add(-chargeOf(stats.size));
@@ -175,7 +175,7 @@ export class ObjectStore {
   /** Removes a directory with everything in it. @param name Relative to the objects. @param last The file that goes last. */
   async removeDirectory(name: string, last: string): Promise<void> {
     const path = join(this.data, name);
-    const changed = await this.turns.run(CHANGES, async () => {
+    const changed = await this.locks.run(CHANGES, async () => {
       if (await isReal(path)) await this.discard(path, last);
       return (await isReal(dirname(path))) ? this.prune(dirname(path)) : this.data;
     });
@@ -258,7 +258,7 @@ export class ObjectStore {
     const meta = { etag: md5.digest('hex'), size: stats.size, last_modified: stats.mtime.toISOString() };
     const save = async (staged: string): Promise<void> => {
       await this.staging.write(staged, contentOf(JSON.stringify(meta)));
-      await this.turns.run(path, async () => {
+      await this.locks.run(path, async () => {
         if ((await ifPresent(lstat(path)))?.ino === stats.ino) await rename(staged, `${path}${META}`);
       });
     };

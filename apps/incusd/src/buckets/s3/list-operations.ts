@@ -58,7 +58,7 @@ export async function listUploads({ request, response, store }: Exchange): Promi
   const [shown, count] = [keyEncoding(request), pageSize(request, 'max-uploads')];
   const positionOf = (key: string, id: string): string => `${bytesOf(key)}\0${id || '~'}`;
   const entries = new Map<string, { key: string; id: string; initiated?: string }>();
-  for (const upload of await store.inTurn('listing', () => new MultipartUploads(store).list())) {
+  for (const upload of await store.locked('listing', () => new MultipartUploads(store).list())) {
     const at = delimiter === '' ? -1 : upload.key.indexOf(delimiter, prefix.length);
     const entry = at < 0 ? upload : { key: upload.key.slice(0, at + delimiter.length), id: '' };
     const position = positionOf(entry.key, entry.id);

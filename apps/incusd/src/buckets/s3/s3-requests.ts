@@ -97,7 +97,7 @@ export class S3Requests {
     const gone = new AbortController();
     const abort = (): void => gone.abort();
     const disconnect = (): void => void socket.destroy();
-    // A pipelined request that waits for its turn gets no event of its own.
+    // A pipelined request that waits for the lock gets no event of its own.
     socket.once('close', abort);
     const run = this.buckets.use(bucket, operation.reads ? 'read' : 'write', gone.signal, async (store, signal) => {
       signal.addEventListener('abort', disconnect);

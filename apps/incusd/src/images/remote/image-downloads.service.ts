@@ -72,7 +72,7 @@ export interface DownloadedImage {
  */
 @Injectable()
 export class ImageDownloads {
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -95,7 +95,7 @@ export class ImageDownloads {
     if (wanted.place.protocol !== 'oci' && isFingerprint(wanted.name) && offered !== wanted.name) throw mismatch(offered, wanted.name);
     const cached = await this.cached(actor, wanted, offered);
     if (cached !== undefined) return cached;
-    return this.turns.run(offered, async () => {
+    return this.locks.run(offered, async () => {
       const converted = isConverted(info)
         ? await this.store.read((view) => convertedImage(view, actor.project, wanted, offered))
         : undefined;
@@ -122,7 +122,7 @@ export class ImageDownloads {
 
   private async cached(actor: Actor, wanted: WantedImage, offered: string): Promise<DownloadedImage | undefined> {
     const preferred = wanted.isNewest === true ? undefined : await this.store.read((view) => this.preferred(view, actor, wanted, offered));
-    return preferred === undefined ? undefined : this.turns.run(preferred, () => this.withoutDownload(actor, wanted, preferred));
+    return preferred === undefined ? undefined : this.locks.run(preferred, () => this.withoutDownload(actor, wanted, preferred));
   }
 
   /** Downloads a URL without a known hash, so `wanted.name` is empty. @throws Fault */

@@ -43,7 +43,7 @@ export class ImageRefreshService {
     (err) => this.log.error({ err }, 'could not look for updates of images; the next hour retries it'),
   );
   private readonly stopped = new AbortController();
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
   private hours = 0;
 
   constructor(
@@ -87,7 +87,7 @@ export class ImageRefreshService {
 
   /** All that are due, now. One that fails keeps nobody else waiting; it is told about in the log. */
   async updateAll(hoursRunning: number, signal: AbortSignal): Promise<void> {
-    await this.turns.run('all', async () => {
+    await this.locks.run('all', async () => {
       for (const { project, fingerprint } of await this.store.read((view) => this.due(view, hoursRunning))) {
         if (signal.aborted) return;
         try {
@@ -123,7 +123,7 @@ export class ImageRefreshService {
 
   /** @returns False when there is nothing newer. @throws Fault `not-found` for an image without an origin */
   private replace(actor: Actor, fingerprint: string, operation: Operation | undefined, signal: AbortSignal): Promise<boolean> {
-    return this.turns.run(`${actor.project} ${fingerprint}`, async () => {
+    return this.locks.run(`${actor.project} ${fingerprint}`, async () => {
       const old = await this.store.read((view) => findImage(view, actor.project, fingerprint));
       if (old === undefined) return false;
       const { origin } = old;

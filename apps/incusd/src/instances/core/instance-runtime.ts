@@ -28,7 +28,7 @@ interface Running {
   ready: boolean;
 }
 
-/** The operation that holds the turn of an instance. */
+/** The operation that holds the lock of an instance. */
 export type Activity =
   | 'start'
   | 'stop'
@@ -66,7 +66,7 @@ export interface LockOptions {
 /**
  * The in-memory state of the instances on this member. Each start of the daemon rebuilds it from the drivers.
  *
- * 1. At most one activity changes an instance at a time; the next waits its turn.
+ * 1. At most one activity changes an instance at a time; the next waits for the lock.
  * 2. An instance is in `running` from a successful start until its driver reports it stopped.
  */
 @Injectable()
@@ -76,7 +76,7 @@ export class InstanceRuntime {
   private readonly activities = new Map<number, Activity>();
   private readonly nbdLocks = new Map<number, { readonly lock: NbdLock; readonly refused: readonly Activity[] }>();
   private readonly waiting = new Map<number, (() => void)[]>();
-  /** Instances that have moved to a different member. Requests that were waiting for their turn fail. */
+  /** Instances that have moved to a different member. Requests that were waiting for the lock fail. */
   private readonly departed = new Set<number>();
   /** Instances that were stopped by fencing. */
   private readonly fenced = new Set<number>();
@@ -87,7 +87,7 @@ export class InstanceRuntime {
   leaseEpoch = '0';
   /** Waits until a member that has just rejoined has renewed its lease for instances on shared storage. It never rejects. */
   leaseRenewed: (signal: AbortSignal) => Promise<void> = async () => undefined;
-  /** Changed only within the instance's turn. */
+  /** Changed only while holding the instance's lock. */
   readonly trials = new Map<number, Trial>();
   private readonly listeners = new Set<(id: number) => void>();
 
@@ -176,7 +176,7 @@ export class InstanceRuntime {
     return this.store.readNow((view) => findInstanceById(view, id)) ?? instance;
   }
 
-  /** Refuses these activities until the lock is released. Called within the instance's turn. */
+  /** Refuses these activities until the lock is released. Called while holding the instance's lock. */
   lockForNbd({ id, name }: Pick<InstanceRecord, 'id' | 'name'>, refused: readonly Activity[], reader?: DiskReader): NbdLock {
     const lock = new NbdLock(`Instance "${name}"`, reader);
     this.nbdLocks.set(id, { lock, refused });
@@ -210,7 +210,7 @@ export class InstanceRuntime {
     return this.locks.untilFree(id);
   }
 
-  /** Records that the instance has moved to a different member. Called within its turn. */
+  /** Records that the instance has moved to a different member. Called while holding its lock. */
   depart(id: number): void {
     this.departed.add(id);
   }

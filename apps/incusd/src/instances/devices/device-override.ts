@@ -6,7 +6,7 @@ import { eventOf } from '../core/instance-events.js';
 
 /**
  * Stores options of a device. A device from a profile is overridden in the instance, so the profile does not change. Must be called inside
- * the instance's turn.
+ * the instance's lock.
  */
 export async function setDeviceOption(store: Store, id: number, name: string, options: ConfigMap): Promise<void> {
   await store.transaction(async (tx) => {

@@ -184,7 +184,7 @@ export class DescriptionKeeper {
     this.stale.clear();
     this.hasFailed = false;
     const begunMs = performance.now();
-    await Promise.all(ids.map((id) => this.writeInTurn(id)));
+    await Promise.all(ids.map((id) => this.writeLocked(id)));
     this.lastMs = performance.now() - begunMs;
     if (this.isAllWritten) this.note(upTo);
   }
@@ -201,7 +201,7 @@ export class DescriptionKeeper {
   /**
    * Writes while no copy or move uses the volume. An instance is locked only while its own file is written.
    */
-  private async writeInTurn(id: number): Promise<void> {
+  private async writeLocked(id: number): Promise<void> {
     const writeIfFree = async (): Promise<void> => {
       if (this.isStopping) this.hasFailed = true;
       else if (this.runtime.isBusy(id)) this.postpone(id, this.runtime.untilFree(id));

@@ -57,7 +57,7 @@ export class DiskSizes implements AttachedDisks {
     if (growth > 0) await this.requireFollows({ instance: before, device }, directory);
   }
 
-  /** Grows the root disk of a VM. Must be called inside the instance's turn, after {@link requireRootResizable}. */
+  /** Grows the root disk of a VM. Must be called while holding the instance's lock, after {@link requireRootResizable}. */
   async resizeRoot(instance: InstanceRecord): Promise<void> {
     const volume = this.specs.volumeOf(instance);
     await this.volumes.setSize(volume);
@@ -65,7 +65,7 @@ export class DiskSizes implements AttachedDisks {
   }
 
   /**
-   * Makes the root disk of a VM and its `size` agree. Must be called inside the instance's turn. A failure is logged only: the work
+   * Makes the root disk of a VM and its `size` agree. Must be called while holding the instance's lock. A failure is logged only: the work
    * before is done, and the next start tries again.
    * @param overrides Whether a larger disk is recorded also when the device comes from a profile.
    */

@@ -82,7 +82,10 @@ export class GuestProblems {
     if (this.isHalted(instance.id)) throw this.refusal(instance, verb);
   }
 
-  /** Calls `listener` with a refusal when the VM is halted. Must be called inside the instance's turn. @returns How to stop listening. */
+  /**
+   * Calls `listener` with a refusal when the VM is halted. Must be called while holding the instance's lock. @returns How to stop
+   * listening.
+   */
   onHalt(instance: InstanceRecord, verb: string, listener: (refusal: Fault) => void): () => void {
     this.waiting.set(instance.id, () => listener(this.refusal(instance, verb)));
     return () => void this.waiting.delete(instance.id);
@@ -101,7 +104,7 @@ export class GuestProblems {
   }
 
   /**
-   * For an unfreeze request: resumes the VM if it is halted. Must be called inside the instance's turn.
+   * For an unfreeze request: resumes the VM if it is halted. Must be called while holding the instance's lock.
    * @returns True if the VM has recovered from a halt and runs. That recovery has its own event.
    * @throws Fault `invalid` if the VM is halted again
    */
@@ -139,7 +142,7 @@ export class GuestProblems {
     if (problem !== undefined) this.report(instance, problem);
   }
 
-  /** Must be called inside the instance's turn. @returns Whether the VM keeps running. */
+  /** Must be called while holding the instance's lock. @returns Whether the VM keeps running. */
   private async resume(instance: InstanceRecord): Promise<boolean> {
     const driver = this.runtime.driver(instance.type);
     return watchesGuests(driver) && (await driver.resumeHalted(this.specs.known(instance))) === undefined;

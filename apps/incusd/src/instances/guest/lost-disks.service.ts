@@ -30,7 +30,7 @@ const without = (spec: VmSpec, name: string): VmSpec => ({
  */
 @Injectable()
 export class LostDisksService {
-  /** Ejected CD-ROMs that wait for the instance's turn. */
+  /** Ejected CD-ROMs that wait for the instance's lock. */
   private readonly ejected = new Map<number, DeviceEntry[]>();
 
   constructor(
@@ -58,7 +58,7 @@ export class LostDisksService {
       .catch((error: unknown) => this.warn(id, `The guest ${loss} disk ${quote(disk[0])}, which is still configured: ${messageOf(error)}`));
   }
 
-  /** Must be called inside the instance's turn, also before a start: a restart has the turn while the guest ejects. Never fails. */
+  /** Must be called while holding the instance's lock, also before a start: a restart has the lock while the guest ejects. Never fails. */
   async recordEjected(id: number): Promise<void> {
     const disks = this.ejected.get(id) ?? [];
     this.ejected.delete(id);

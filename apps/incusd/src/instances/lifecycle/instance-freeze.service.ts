@@ -9,7 +9,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
-/** Pauses and resumes guests. Every method must be called inside the instance's turn. */
+/** Pauses and resumes guests. Every method must be called while holding the instance's lock. */
 @Injectable()
 export class InstanceFreezeService {
   constructor(

@@ -13,11 +13,11 @@ import { InstanceStopService } from './instance-stop.service.js';
 import { actionOf, isDoneByKill, timeoutMsOf, waitsForGuest } from './power-actions.js';
 import { PowerQueue, type QueueOptions } from './power-queue.js';
 
-/** Applies a power action to an instance: waits for its turn, then calls the service for that action. */
+/** Applies a power action to an instance: waits for the lock, then calls the service for that action. */
 @Injectable()
 export class InstancePowerService {
   constructor(
-    @Inject(PowerQueue) private readonly turns: PowerQueue,
+    @Inject(PowerQueue) private readonly queue: PowerQueue,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Inject(InstanceStartService) private readonly starts: InstanceStartService,
@@ -29,18 +29,18 @@ export class InstancePowerService {
   async apply(caller: Caller | undefined, given: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
     const action = actionOf(put);
     const how = { force: put.force, timeoutMs: timeoutMsOf(put), signal };
-    const turn: QueueOptions = {
+    const options: QueueOptions = {
       activity: action === 'unfreeze' ? 'freeze' : action,
       graceMs: put.force && (action === 'stop' || action === 'restart') ? 0 : undefined,
       record: { caller, event: 'instance-stopped' },
     };
-    // Checked before the wait for the turn, because the request that has the turn may hang as well.
+    // Checked before the wait for the lock, because the request that has the lock may hang as well.
     if (waitsForGuest(put) && this.problems.blocksShutdown(given.id)) await this.problems.resumeForShutdown(given);
-    await this.turns.run(given, turn, async (interrupted) => {
+    await this.queue.run(given, options, async (interrupted) => {
       const wasRunning = this.runtime.isRunning(given.id);
       // Checked before the read, because the kill has deleted an ephemeral instance.
       if (isDoneByKill(action, interrupted, wasRunning)) return;
-      const instance = await this.turns.current(given);
+      const instance = await this.queue.current(given);
       switch (action) {
         case 'start':
           return this.starts.start(caller, instance, signal, { isStateful: put.stateful });

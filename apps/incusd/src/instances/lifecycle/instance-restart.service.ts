@@ -11,7 +11,7 @@ import { InstanceStopService, type StopOptions } from './instance-stop.service.j
  * Starts instances again whose stop was not recorded. A cancel cannot abort such a start, because it would leave the instance stopped.
  * A shutdown of the daemon aborts it once the wait for running operations is over.
  *
- * Every method must be called inside the instance's turn.
+ * Every method must be called while holding the instance's lock.
  */
 @Injectable()
 export class InstanceRestartService {

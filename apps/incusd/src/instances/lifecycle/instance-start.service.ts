@@ -27,7 +27,7 @@ export class InstanceStartService {
     @Inject(GuestProblems) private readonly problems: GuestProblems,
   ) {}
 
-  /** Must be called inside the instance's turn. A frozen instance is resumed. */
+  /** Must be called while holding the instance's lock. A frozen instance is resumed. */
   async start(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal, options: StartOptions = {}): Promise<void> {
     const leaseEpoch = await this.checks.untilOwned(given, signal);
     if (this.runtime.isFrozen(given.id)) return this.freezer.unfreeze(caller, given);

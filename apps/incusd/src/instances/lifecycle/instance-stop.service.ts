@@ -23,11 +23,11 @@ export interface StopOptions {
 
 export const KILL: StopOptions = { force: true, timeoutMs: 0 };
 
-/** Ends running guests. Every method must be called inside the instance's turn. */
+/** Ends running guests. Every method must be called while holding the instance's lock. */
 @Injectable()
 export class InstanceStopService {
   constructor(
-    @Inject(PowerQueue) private readonly turns: PowerQueue,
+    @Inject(PowerQueue) private readonly queue: PowerQueue,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
@@ -82,11 +82,11 @@ export class InstanceStopService {
 
   /** While `work` runs, the end of the guest triggers neither a background cleanup nor a restart. */
   private async whileStopping({ id }: InstanceRecord, work: () => Promise<void>): Promise<void> {
-    this.turns.send(id, { kind: 'stop-began' });
+    this.queue.send(id, { kind: 'stop-began' });
     try {
       await work();
     } finally {
-      this.turns.send(id, { kind: 'stop-finished' });
+      this.queue.send(id, { kind: 'stop-finished' });
     }
   }
 
@@ -105,12 +105,12 @@ export class InstanceStopService {
     const requested = this.requestShutdown(instance).catch(async (error: unknown) => {
       if (!(await this.runtime.untilStopped(id, END_REPORT_MS))) throw error;
     });
-    this.turns.send(id, { kind: 'shutdown-requested' });
+    this.queue.send(id, { kind: 'shutdown-requested' });
     try {
       // With a hung guest, the request itself may never return.
       if (await this.unlessInterrupted(instance, Promise.race([ended, requested.then(() => ended)]), signal)) return;
     } finally {
-      this.turns.send(id, { kind: 'shutdown-wait-ended' });
+      this.queue.send(id, { kind: 'shutdown-wait-ended' });
     }
     const { status } = this.runtime.status(instance);
     throw new Fault('internal', `Failed shutting down instance, status is "${status}": context deadline exceeded`);

@@ -15,7 +15,7 @@ import { type StopRecord, StopRecords } from './stop-records.js';
 @Injectable()
 export class MaintenancePower {
   constructor(
-    @Inject(PowerQueue) private readonly turns: PowerQueue,
+    @Inject(PowerQueue) private readonly queue: PowerQueue,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(InstancePowerService) private readonly power: InstancePowerService,
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
@@ -29,7 +29,7 @@ export class MaintenancePower {
     const action = instance.expandedConfig['boot.host_shutdown_action'];
     const graceMs = action === 'force-stop' ? 0 : hostShutdownMs(instance);
     const record: StopRecord = { caller: undefined, event: 'instance-shutdown', startsAgain: true };
-    await this.turns.run(instance, { activity: 'stop', graceMs, record }, async () => {
+    await this.queue.run(instance, { activity: 'stop', graceMs, record }, async () => {
       if (!this.runtime.isRunning(instance.id)) return;
       if (action === 'stateful-stop' && !this.runtime.isFailing(instance.id))
         await this.stops
@@ -48,8 +48,8 @@ export class MaintenancePower {
    */
   async stopToMove(caller: Caller | undefined, given: InstanceRecord, graceMs: number): Promise<void> {
     const record: StopRecord = { caller, event: 'instance-shutdown', startsAgain: true, keepsEphemeral: true };
-    await this.turns.run(given, { activity: 'stop', graceMs, record }, async () => {
-      const instance = await this.turns.current(given);
+    await this.queue.run(given, { activity: 'stop', graceMs, record }, async () => {
+      const instance = await this.queue.current(given);
       if (!this.runtime.isRunning(instance.id)) return;
       await this.endWithin(instance, graceMs);
       await this.records.record(instance, record);
@@ -59,7 +59,7 @@ export class MaintenancePower {
   /** As {@link stopToMove}, with a stateful stop. On failure the instance keeps running. */
   async saveToEvacuate(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal): Promise<void> {
     await this.runtime.exclusive(given.id, 'stop', async () => {
-      const instance = await this.turns.current(given);
+      const instance = await this.queue.current(given);
       if (!this.runtime.isRunning(instance.id)) return;
       await this.stops.save(instance, signal);
       await this.records.record(instance, { caller, event: 'instance-stopped', startsAgain: true, keepsEphemeral: true });

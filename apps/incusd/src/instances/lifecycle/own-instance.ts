@@ -4,7 +4,7 @@ import type { Store } from '@incus/db/store/store.js';
 import type { ThisMember } from '../../member/this-member.js';
 
 /**
- * Reads an instance again by its ID: it may have been renamed, changed or moved while a request waited for its turn.
+ * Reads an instance again by its ID: it may have been renamed, changed or moved while a request waited for the lock.
  * @throws Fault `not-found`; `conflict` if it is on another member
  */
 export async function ownInstance(store: Store, thisMember: ThisMember, id: number): Promise<InstanceRecord> {

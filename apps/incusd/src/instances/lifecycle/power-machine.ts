@@ -15,7 +15,7 @@ import {
 } from './power-state.js';
 import type { StopRecord } from './stop-records.js';
 
-/** A request that waits for the instance's turn. */
+/** A request that waits for the instance's lock. */
 export interface WaitingRequest {
   readonly instance: InstanceRecord;
   /** How the stop is recorded if this request kills a hung guest. */

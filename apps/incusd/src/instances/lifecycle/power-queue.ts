@@ -19,7 +19,7 @@ export interface QueueOptions {
   readonly record: StopRecord;
 }
 
-/** Queues power requests for an instance's turn, and kills the guest for those that are overdue. */
+/** Queues power requests for an instance's lock, and kills the guest for those that are overdue. */
 @Injectable()
 export class PowerQueue {
   constructor(
@@ -31,7 +31,7 @@ export class PowerQueue {
     @Log private readonly log: Log,
   ) {}
 
-  /** @param work Runs inside the instance's turn. It gets the activity that this request cut short, if any. */
+  /** @param work Runs while holding the instance's lock. It gets the activity that this request cut short, if any. */
   async run(
     instance: InstanceRecord,
     { activity, graceMs, record }: QueueOptions,
@@ -52,7 +52,7 @@ export class PowerQueue {
         return work(request.kill?.interrupted);
       });
     } finally {
-      // The turn may have been refused.
+      // The lock may have been refused.
       endWait();
     }
   }

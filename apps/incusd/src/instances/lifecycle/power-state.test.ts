@@ -49,7 +49,7 @@ describe('a forced stop', () => {
     expect(effectsOf(events, { activity: 'restart' })).toEqual([kill('a', 'restart'), kill('a', 'restart')]);
   });
 
-  test('stays overdue when a request ahead of it expires later and gets the turn', () => {
+  test('stays overdue when a request ahead of it expires later and gets the lock', () => {
     expect(effectsOf([overdue('forced'), overdue('host'), { kind: 'wait-ended', request: 'host' }, ...SHUTDOWN])).toEqual([kill('forced')]);
   });
 
@@ -101,7 +101,7 @@ test.each([
 
 interface Request {
   readonly activity: Activity;
-  /** The events that it sends inside its turn. */
+  /** The events that it sends while holding its lock. */
   readonly script: PowerEvent<Request>[];
   grace: 'none' | 'running' | 'expired';
 }

@@ -6,7 +6,7 @@ import type { Activity } from '../core/instance-runtime.js';
  * How far the daemon is with a stop that it began.
  *
  * - `idle`: no stop is under way. If the guest ends now, the daemon cleans up in the background.
- * - `stopping`: the request that has the instance's turn ends the guest, and cleans up itself.
+ * - `stopping`: the request that has the instance's lock ends the guest, and cleans up itself.
  * - `shutting-down`: as `stopping`, and that request waits for a clean shutdown, which an overdue request may cut short.
  */
 export type PowerPhase = 'idle' | 'stopping' | 'shutting-down';
@@ -14,7 +14,7 @@ export type PowerPhase = 'idle' | 'stopping' | 'shutting-down';
 /** The power state of one instance. `R` identifies a stop or restart request; the state machine only compares such values. */
 export interface PowerState<R> {
   readonly phase: PowerPhase;
-  /** Requests that wait for the instance's turn although their grace period has expired. The last one kills. */
+  /** Requests that wait for the instance's lock although their grace period has expired. The last one kills. */
   readonly overdue: readonly { readonly request: R; readonly hasKilled: boolean }[];
   /** The request that is killing a hung guest. The end of the guest is recorded as its stop. */
   readonly hungKiller: R | undefined;
@@ -29,7 +29,7 @@ export const isIdle = ({ phase, overdue, hungKiller, cleanups }: PowerState<unkn
 
 /** What `InstanceRuntime` knows about the instance at the time of an event. */
 export interface RuntimeFacts {
-  /** The activity that has the instance's turn. */
+  /** The activity that has the instance's lock. */
   readonly activity: Activity | undefined;
   readonly isFailing: boolean;
 }
@@ -99,7 +99,7 @@ export function transition<R>(state: PowerState<R>, event: PowerEvent<R>, facts:
   }
 }
 
-/** An overdue request kills the guest if a clean shutdown, or an activity on a hung guest, keeps it from its turn. */
+/** An overdue request kills the guest if a clean shutdown, or an activity on a hung guest, keeps it from the lock. */
 function killIfBlocked<R>(state: PowerState<R>, { activity, isFailing }: RuntimeFacts): Transition<R> {
   const last = state.overdue.at(-1);
   if (last === undefined) return { state, effects: [] };

@@ -24,7 +24,7 @@ export class StartRetries {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(PowerQueue) private readonly turns: PowerQueue,
+    @Inject(PowerQueue) private readonly queue: PowerQueue,
     @Inject(InstanceRestartService) private readonly restarts: InstanceRestartService,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -34,7 +34,7 @@ export class StartRetries {
     });
   }
 
-  /** Must be called inside the instance's turn. @throws Fault of the first attempt */
+  /** Must be called while holding the instance's lock. @throws Fault of the first attempt */
   async begin(instance: InstanceRecord): Promise<void> {
     try {
       await this.restarts.restart(undefined, instance, KILL);
@@ -62,8 +62,8 @@ export class StartRetries {
 
   private retry(given: InstanceRecord): Promise<void> {
     const record = { caller: undefined, event: 'instance-stopped' } as const;
-    return this.turns.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
-      const instance = await this.turns.current(given);
+    return this.queue.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
+      const instance = await this.queue.current(given);
       if (this.isStopped) return;
       if (this.isWanted(instance.id)) await this.restarts.restart(undefined, instance, KILL);
       this.end(instance.id);

@@ -22,7 +22,7 @@ export class UnhealthyRestarts {
   constructor(
     @Inject(HealthMonitor) private readonly monitor: HealthMonitor,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(PowerQueue) private readonly turns: PowerQueue,
+    @Inject(PowerQueue) private readonly queue: PowerQueue,
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Inject(StartRetries) private readonly starts: StartRetries,
     @Inject(OperationsService) private readonly operations: OperationsService,
@@ -55,8 +55,8 @@ export class UnhealthyRestarts {
 
   private restart(given: InstanceRecord): Promise<void> {
     const record = { caller: undefined, event: 'instance-stopped' } as const;
-    return this.turns.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
-      const instance = await this.turns.current(given);
+    return this.queue.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
+      const instance = await this.queue.current(given);
       if (!this.needsRestart(instance)) return;
       try {
         await this.stops.interruptWithin(instance, hostShutdownMs(instance));

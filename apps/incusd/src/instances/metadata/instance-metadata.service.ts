@@ -73,7 +73,7 @@ export class InstanceMetadataService {
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
   async update(caller: Caller, instanceName: string, change: (current: ShownMetadata) => ImageMetadata): Promise<void> {
     const { id } = await this.instances.record(caller, instanceName);
-    await this.inTurn(id, async () => {
+    await this.locked(id, async () => {
       const instance = await this.instances.record(caller, instanceName);
       const changed = change((await this.read(instance)) ?? NOTHING);
       await ConfinedTree.use(await this.volumePath(instance), (volume) =>
@@ -104,7 +104,7 @@ export class InstanceMetadataService {
   async putTemplate(caller: Caller, instanceName: string, name: string, content: Buffer): Promise<void> {
     const instance = await this.instances.record(caller, instanceName);
     checkName(name);
-    await this.inTurn(instance.id, async () => {
+    await this.locked(instance.id, async () => {
       const path = await this.templatesPath(instance);
       await makeFolder(path);
       await ConfinedTree.use(path, (folder) => folder.putFile(name, content, NEW_FILE));
@@ -115,7 +115,7 @@ export class InstanceMetadataService {
   async removeTemplate(caller: Caller, instanceName: string, name: string): Promise<void> {
     const instance = await this.instances.record(caller, instanceName);
     checkName(name);
-    await this.inTurn(instance.id, async () => {
+    await this.locked(instance.id, async () => {
       const names = (await this.inTemplates(instance, (folder) => folder.fileNames())) ?? [];
       if (!names.includes(name)) throw missing(name);
       await this.inTemplates(instance, (folder) => folder.removeFile(name));
@@ -123,7 +123,7 @@ export class InstanceMetadataService {
     this.announce(caller, instance, 'instance-metadata-template-deleted', ['metadata', 'templates'], { path: name });
   }
 
-  private inTurn(id: number, change: () => Promise<void>): Promise<void> {
+  private locked(id: number, change: () => Promise<void>): Promise<void> {
     return this.runtime.exclusive(id, 'update', change);
   }
 

@@ -17,14 +17,14 @@ import { Reading } from './reading.js';
 
 const ATTEMPTS = 3;
 
-/** A reader waits for all others that have its VM or one of its volumes. All take their turns in the same order. */
-const turnsOf = ({ instance, disks }: MomentPlan): string[] =>
+/** A reader waits for all others that have its VM or one of its volumes. All are locked in the same order. */
+const lockKeysOf = ({ instance, disks }: MomentPlan): string[] =>
   [...(instance === undefined ? [] : [`instance ${instance.id}`]), ...disks.map(({ volume }) => `volume ${volume.id}`)].sort();
 
 /** See decision 42. */
 @Injectable()
 export class DiskMomentsService implements DiskMoments {
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
   private readonly readings = new Set<Reading>();
 
   constructor(
@@ -73,18 +73,18 @@ export class DiskMomentsService implements DiskMoments {
 
   /** @returns Undefined if the plan is out of date. */
   private async open(request: MomentsRequest, reading: Reading): Promise<DiskMoment[] | undefined> {
-    const turns = turnsOf(this.planner.plan(request));
-    for (const key of turns) await this.takeTurn(key, reading);
+    const keys = lockKeysOf(this.planner.plan(request));
+    for (const key of keys) await this.lock(key, reading);
     const plan = this.planner.plan(request);
-    if (turnsOf(plan).some((key) => !turns.includes(key))) return undefined;
+    if (lockKeysOf(plan).some((key) => !keys.includes(key))) return undefined;
     if (request.quiesce && plan.instance !== undefined) await this.quiesce(plan.instance);
     return this.opener.open(request, plan, reading);
   }
 
-  /** The turn lasts until the reading has freed everything. */
-  private takeTurn(key: string, reading: Reading): Promise<void> {
+  /** The lock lasts until the reading has freed everything. */
+  private lock(key: string, reading: Reading): Promise<void> {
     return new Promise((resolve, reject) => {
-      void this.turns.run(key, async () => {
+      void this.locks.run(key, async () => {
         if (reading.signal.aborted) return reject(reading.signal.reason);
         resolve();
         await reading.untilFree();

@@ -20,7 +20,7 @@ import type { Reading } from './reading.js';
 export class PoolDisks {
   constructor(
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(ChangeRecords) private readonly records: ChangeRecords,
   ) {}
 
@@ -30,9 +30,9 @@ export class PoolDisks {
     return requireDisk(driver.volumes.path(spec, refOf(volume)));
   }
 
-  /** For a custom volume. Must not be called in the turn of an instance, which a volume's turn may wait for. */
+  /** For a custom volume. Must not be called while holding the lock of an instance, which a volume's lock may wait for. */
   lock(volume: StorageVolumeRecord, reading: Reading): Promise<NbdLock> {
-    return this.turns.run(volume, async () => reading.hold(this.turns.lockForNbd(volume, reading)));
+    return this.locks.run(volume, async () => reading.hold(this.locks.lockForNbd(volume, reading)));
   }
 
   /** For a locked disk that no VM uses. @returns With `isClone` it needs its lock no longer. */
@@ -52,7 +52,7 @@ export class PoolDisks {
   async openMarked(volume: StorageVolumeRecord, order: DiskMark, reading: Reading): Promise<DiskMoment> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const mark = async (): Promise<MarkedDisk | undefined> => driver.snapshots.mark?.(spec, refOf(volume), order);
-    const marked = await (volume.type === 'custom' ? this.turns.run(volume, mark) : mark());
+    const marked = await (volume.type === 'custom' ? this.locks.run(volume, mark) : mark());
     invariant(marked !== undefined, 'the pool tracks changes');
     reading.atEnd(() => marked.release());
     reading.signal.throwIfAborted();

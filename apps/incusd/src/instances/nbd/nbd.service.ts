@@ -41,7 +41,7 @@ export class NbdService {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @InstanceVolumes private readonly pools: InstanceVolumes,
     @Log private readonly log: Log,
   ) {}
@@ -56,13 +56,13 @@ export class NbdService {
     const found = await this.instances.record(caller, name);
     this.volumes.access(found.type);
     if (reuse) {
-      // The first client may still be waiting for its turn.
+      // The first client may still be waiting for the lock.
       if (!this.joinable.has(found.id)) await this.runtime.untilFree(found.id);
       const session = this.joinable.get(found.id);
       if (session === undefined) throw noSession();
       return session.connect();
     }
-    return this.inTurn(found, (instance) => {
+    return this.locked(found, (instance) => {
       if (!this.runtime.isRunning(instance.id)) throw invalid('Exporting all disks over NBD is only available on running instances');
       // Generated drives hold no guest data, and the agent's drive contains its private key.
       const extra = attachedDisks(instance.expandedDevices).filter(([, { pool, source = '' }]) => pool || source.startsWith('/'));
@@ -78,8 +78,8 @@ export class NbdService {
     const found = await this.volumes.find(caller, named);
     const user = found.type === 'custom' ? this.volumes.runningAttachment(found) : this.volumes.attachments(found)[0];
     if (user === undefined)
-      return this.turns.run(found, async () => this.connectUnused(await this.volumes.find(caller, named), isWritable));
-    return this.inTurn(user.instance, async (instance) => {
+      return this.locks.run(found, async () => this.connectUnused(await this.volumes.find(caller, named), isWritable));
+    return this.locked(user.instance, async (instance) => {
       const volume = await this.volumes.find(caller, named);
       const running = this.volumes.runningAttachment(volume);
       if (running === undefined && volume.type !== 'custom') return this.connectStopped(instance, volume, isWritable);
@@ -95,11 +95,11 @@ export class NbdService {
     return this.open(lock, this.serveDisk(root, isWritable), root.name).connect();
   }
 
-  /** For a custom volume that no running VM has. Called in the volume's turn. */
+  /** For a custom volume that no running VM has. Called while holding the volume's lock. */
   private connectUnused(volume: StorageVolumeRecord, isWritable: boolean): Promise<Duplex> {
     // The lock is local to this member, so another member could start an instance with the volume.
     if (isWritable && this.pools.isShared(volume)) throw notImplemented('writable NBD for custom volumes in pools that members share');
-    const lock = this.turns.lockForNbd(volume);
+    const lock = this.locks.lockForNbd(volume);
     const serve = async (): Promise<NbdServer> => {
       // A start or a hot-plug may have looked up the volume before it was locked.
       const attached = this.volumes.attachments(volume).map(({ instance }) => instance.id);
@@ -136,7 +136,7 @@ export class NbdService {
     return session;
   }
 
-  private inTurn(given: InstanceRecord, work: (instance: InstanceRecord) => Promise<Duplex>): Promise<Duplex> {
+  private locked(given: InstanceRecord, work: (instance: InstanceRecord) => Promise<Duplex>): Promise<Duplex> {
     return this.runtime.exclusiveSoon(given.id, 'export', async () => {
       const instance = await this.instances.record(given, given.name);
       if (instance.id !== given.id) throw changed();

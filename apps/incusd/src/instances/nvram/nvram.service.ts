@@ -20,12 +20,12 @@ export class NvramService {
   ) {}
 
   list(caller: Caller, name: string): Promise<UefiVariable[]> {
-    return this.inTurn(caller, name, (nvram, instance) => nvram.read(this.specs.known(instance), this.runtime.isRunning(instance.id)));
+    return this.locked(caller, name, (nvram, instance) => nvram.read(this.specs.known(instance), this.runtime.isRunning(instance.id)));
   }
 
   /** All or nothing. An empty value deletes its variable, as in UEFI. @param edit Changes the variables, which it gets by their keys. */
   change<T>(caller: Caller, name: string, edit: (variables: Map<string, UefiVariable>) => T): Promise<T> {
-    return this.inTurn(caller, name, async (nvram, instance) => {
+    return this.locked(caller, name, async (nvram, instance) => {
       this.requireOff(instance);
       const spec = this.specs.known(instance);
       const variables = new Map((await nvram.read(spec, false)).map((variable) => [variableKey(variable), variable]));
@@ -37,7 +37,7 @@ export class NvramService {
   }
 
   reset(caller: Caller, name: string): Promise<void> {
-    return this.inTurn(caller, name, (nvram, instance) => {
+    return this.locked(caller, name, (nvram, instance) => {
       this.requireOff(instance);
       return nvram.reset(this.specs.known(instance));
     });
@@ -50,7 +50,7 @@ export class NvramService {
       throw invalid('UEFI variables cannot be modified while the instance has a saved state. Start it and shut it down');
   }
 
-  private async inTurn<T>(caller: Caller, name: string, work: (nvram: Nvram, instance: InstanceRecord) => Promise<T>): Promise<T> {
+  private async locked<T>(caller: Caller, name: string, work: (nvram: Nvram, instance: InstanceRecord) => Promise<T>): Promise<T> {
     const { id, type } = await this.instances.record(caller, name);
     const driver = this.runtime.driver(type);
     if (!hasNvram(driver)) throw invalid('NVRAM operations are only supported for virtual machines');

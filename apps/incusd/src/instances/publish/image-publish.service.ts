@@ -40,7 +40,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 @Injectable()
 export class ImagePublishService {
   /** Images are published one at a time, because two parallel compressions take longer than two in sequence. */
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -57,7 +57,7 @@ export class ImagePublishService {
     if (source.type === 'snapshot' && !name.includes('/')) throw invalid('Not a snapshot');
     if (source.type !== 'snapshot' && name.includes('/')) throw invalid('This is a snapshot');
     if (post.compression_algorithm !== '') checkCompression(post.compression_algorithm);
-    await this.turns.run('publish', () => this.pack(caller, post, name, operation, signal));
+    await this.locks.run('publish', () => this.pack(caller, post, name, operation, signal));
   }
 
   private async pack(caller: Caller, post: ImagesPost, name: string, operation: Operation, signal: AbortSignal): Promise<void> {

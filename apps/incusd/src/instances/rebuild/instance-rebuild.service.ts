@@ -89,7 +89,7 @@ export class InstanceRebuildService {
     if (isUpdate) refuseDataLoss(instance, discarded);
   }
 
-  /** Must be called inside the instance's turn. */
+  /** Must be called while holding the instance's lock. */
   private async rebuild(id: number, rebuild: Rebuild): Promise<void> {
     const { image, isUpdate } = rebuild;
     const instance = this.planner.current(id);

@@ -29,7 +29,7 @@ export class RunningRebuild {
     @Inject(TrialRuns) private readonly runs: TrialRuns,
   ) {}
 
-  /** Must be called inside the instance's turn. The image is unpacked while the old version still runs. */
+  /** Must be called while holding the instance's lock. The image is unpacked while the old version still runs. */
   write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal): Promise<void> {
     refuseProtectedStart(plan.instance);
     return this.writer.withNewContent(plan, files, signal, async (replace) => {

@@ -17,7 +17,10 @@ const REBOOTS_MAX = 3;
 
 const failure = (message: string): Fault => new Fault('internal', message, EVERYDAY);
 
-/** Stops, starts and judges the guest during an update. The row keeps saying that it runs. Must be called inside the instance's turn. */
+/**
+ * Stops, starts and judges the guest during an update. The row keeps saying that it runs. Must be called while holding the instance's
+ * lock.
+ */
 @Injectable()
 export class TrialRuns {
   /** A guest that ends sooner has failed, even if a check has passed. */

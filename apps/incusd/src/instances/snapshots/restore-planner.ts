@@ -62,7 +62,7 @@ export class RestorePlanner {
     @Inject(DependentRestores) private readonly dependents: DependentRestores,
   ) {}
 
-  /** Must be called inside the instance's turn. @throws Fault */
+  /** Must be called while holding the instance's lock. @throws Fault */
   async plan(caller: Caller, instanceId: number, { name, stateful, diskOnly }: RestoreRequest): Promise<RestorePlan> {
     const instance = this.current(instanceId);
     const snapshotName = name.includes('/') ? name.slice(name.indexOf('/') + 1) : name;

@@ -34,7 +34,7 @@ export class SnapshotRollback {
     return [own, ...this.changes.effectsOf(restoreOf(caller, plan, caller.signal))];
   }
 
-  /** Must be called inside the instance's turn. */
+  /** Must be called while holding the instance's lock. */
   async run(caller: Caller, plan: RestorePlan, signal: AbortSignal): Promise<void> {
     const { instance, restored, snapshot } = plan;
     const volume = this.specs.volumeOf(instance);

@@ -13,7 +13,7 @@ export class DriverReports {
   constructor(
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(GuestEndService) private readonly ends: GuestEndService,
-    @Inject(PowerQueue) private readonly turns: PowerQueue,
+    @Inject(PowerQueue) private readonly queue: PowerQueue,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Inject(LostDisksService) private readonly lostDisks: LostDisksService,
     @Inject(StartScriptlet) private readonly scriptlet: StartScriptlet,
@@ -22,7 +22,7 @@ export class DriverReports {
   async open(): Promise<void> {
     const events: DriverEvents = {
       stopped: (instance, target) => this.ends.onStopped(instance.id, target),
-      failing: (instance, isFailing) => this.turns.onFailing(instance.id, isFailing),
+      failing: (instance, isFailing) => this.queue.onFailing(instance.id, isFailing),
       problem: (instance, problem) => this.problems.follow(instance.id, problem),
       diskLost: (instance, loss, concerns) => this.lostDisks.follow(instance.id, loss, concerns),
       atStage: this.scriptlet.atStage,

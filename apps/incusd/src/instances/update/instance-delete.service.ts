@@ -63,7 +63,7 @@ export class InstanceDeleteService implements EphemeralRemover {
     });
   }
 
-  /** Deletes an ephemeral instance. Called inside its turn, or after it stopped by itself. */
+  /** Deletes an ephemeral instance. Called while holding its lock, or after it stopped by itself. */
   async removeAfterStop(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
     if (this.runtime.isRunning(instance.id)) return;
     // An ephemeral instance has no client that could act on a refusal.

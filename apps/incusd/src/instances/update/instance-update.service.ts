@@ -75,7 +75,7 @@ export class InstanceUpdateService {
   }
 
   /**
-   * Applies a changed profile. Must be called inside the instance's turn.
+   * Applies a changed profile. Must be called while holding the instance's lock.
    * @param before The instance with the old content of the profile.
    */
   async followProfile(before: InstanceRecord): Promise<void> {
@@ -115,5 +115,5 @@ export class InstanceUpdateService {
   }
 }
 
-/** The guest changes these by stopping or by reporting that it is ready, without waiting for its turn. */
+/** The guest changes these by stopping or by reporting that it is ready, without waiting for the lock. */
 const STATE_KEYS = new Set(['volatile.last_state.power', READY_KEY]);

@@ -17,7 +17,7 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 
 /**
  * Makes the host follow a changed configuration: the reservations of devices, the size of the root volume and, if the instance runs,
- * its driver. All methods must be called inside the instance's turn.
+ * its driver. All methods must be called while holding the instance's lock.
  */
 @Injectable()
 export class LiveUpdate {

@@ -21,7 +21,7 @@ afterEach(() => {
   jest.restoreAllMocks();
 });
 
-/** Holds the turn of an instance. @returns How to give it back. */
+/** Holds the lock of an instance. @returns How to give it back. */
 function hold(runtime: InstanceRuntime, id: number, activity: Activity): () => void {
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
@@ -29,7 +29,7 @@ function hold(runtime: InstanceRuntime, id: number, activity: Activity): () => v
   return release;
 }
 
-test('a changed profile key does not wait for the turn of a stopped instance', async () => {
+test('a changed profile key does not wait for the lock of a stopped instance', async () => {
   const { id } = slice.store.readNow((view) => getInstance(view, 'default', 'i0'));
   const release = hold(slice.get(InstanceRuntime), id, 'export');
   const turns = jest.spyOn(slice.get(InstanceRuntime), 'exclusiveSoon');

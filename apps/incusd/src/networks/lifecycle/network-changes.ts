@@ -13,7 +13,7 @@ import { NetworkLock } from '../state/network-lock.js';
 export class NetworkChanges {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(NetworkLock) private readonly turns: NetworkLock,
+    @Inject(NetworkLock) private readonly lock: NetworkLock,
     @Inject(NetworkAvailability) private readonly availability: NetworkAvailability,
     @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
     @Inject(PeerReconcilers) private readonly peers: PeerReconcilers,
@@ -21,7 +21,7 @@ export class NetworkChanges {
 
   /** Runs the work while no other change does. Its success clears the network's `Unavailable` status. */
   onThisMember(work: () => Promise<NetworkRecord>): Promise<NetworkRecord> {
-    return this.turns.take(async () => {
+    return this.lock.take(async () => {
       const network = await work();
       this.availability.setAvailable(network.id);
       return network;

@@ -30,14 +30,14 @@ export class StandaloneNetworks {
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
-    @Inject(NetworkLock) private readonly turns: NetworkLock,
+    @Inject(NetworkLock) private readonly lock: NetworkLock,
     @Inject(NetworkMaker) private readonly maker: NetworkMaker,
     @Inject(OverlayNetworks) private readonly overlays: OverlayNetworks,
   ) {}
 
   create(request: NewNetworkRequest): Promise<void> {
     const { driver, project, post, event } = request;
-    return this.turns.take(async () => {
+    return this.lock.take(async () => {
       await Undo.run(async (undo) => {
         const id = await this.insertRows(this.store, request);
         undo.add('delete the network row', () => this.store.transaction((tx) => deleteNetwork(tx, id)));

@@ -23,7 +23,7 @@ export class OverlayReconciler {
   /** When the planned comparison runs at the latest. */
   private dueMs: number | undefined;
   private retryMs = SETTLE_MS;
-  /** A comparison runs or waits for its turn. There is never a second one, because requests wait in the same queue. */
+  /** A comparison runs or waits for the lock. There is never a second one, because requests wait in the same queue. */
   private isBusy = false;
   /** Something changed after the running comparison began. */
   private isDirty = false;
@@ -33,7 +33,7 @@ export class OverlayReconciler {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(OvnSettings) private readonly settings: OvnSettings,
-    @Inject(NetworkLock) private readonly turns: NetworkLock,
+    @Inject(NetworkLock) private readonly lock: NetworkLock,
     @Inject(OverlayRepair) private readonly repair: OverlayRepair,
     @Inject(NetworksHere) private readonly here: NetworksHere,
     @Log private readonly log: Log,
@@ -66,7 +66,7 @@ export class OverlayReconciler {
   private async compare(): Promise<void> {
     this.dueMs = undefined;
     this.isBusy = true;
-    const failures = await this.turns.take(() => this.repairNow()).catch((error: unknown) => [error]);
+    const failures = await this.lock.take(() => this.repairNow()).catch((error: unknown) => [error]);
     this.isBusy = false;
     for (const error of failures) this.log.error({ err: error }, 'could not compare networks with OVN; retrying');
     if (failures.length > 0) this.schedule(this.retryMs);

@@ -52,7 +52,7 @@ export class NetworksReconciler {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(NetworkLock) private readonly turns: NetworkLock,
+    @Inject(NetworkLock) private readonly lock: NetworkLock,
     @Inject(NetworkApplier) private readonly applier: NetworkApplier,
     @Inject(NetworkLeftovers) private readonly leftovers: NetworkLeftovers,
     @Log private readonly log: Log,
@@ -78,12 +78,12 @@ export class NetworksReconciler {
 
   /** Creates this member's part of a network now, without waiting for other members. Does nothing if it exists. @throws Fault */
   make(id: number): Promise<void> {
-    return this.turns.take(() => this.applier.create(id));
+    return this.lock.take(() => this.applier.create(id));
   }
 
   /** Applies everything that the database has at the call. @returns What could not be applied. */
   reconcile(): Promise<ApplyFailure[]> {
-    return this.turns.take(async () => {
+    return this.lock.take(async () => {
       if (this.isHeld) return [];
       const failures = await this.applier.pass(() => this.isSuspended);
       if (failures.length > 0 || this.applier.unavailable.length > 0) this.retries.after(RETRY_MS);
@@ -99,7 +99,7 @@ export class NetworksReconciler {
   /** Leaves this member's networks as they are, whatever the database says, until {@link release}. */
   async hold(): Promise<void> {
     this.isHeld = true;
-    await this.turns.take(() => Promise.resolve());
+    await this.lock.take(() => Promise.resolve());
   }
 
   /** Whether this member's networks must be left alone: it is evacuated, or its database is being replaced. */
@@ -117,19 +117,19 @@ export class NetworksReconciler {
   /** Takes all of this member's networks down and keeps their leases, for a full shutdown. */
   async shutdown(): Promise<void> {
     this.stop();
-    await this.turns.take(() => this.applier.stopAll());
+    await this.lock.take(() => this.applier.stopAll());
   }
 
   /** Takes the networks of an evacuated member down. They stay down, also across a restart, until {@link resume}. */
   async suspend(): Promise<void> {
     this.isSuspended = true;
-    await this.turns.take(() => this.applier.stopAll());
+    await this.lock.take(() => this.applier.stopAll());
   }
 
   /** Starts the networks again. One that fails is `Unavailable` and is retried. */
   async resume(): Promise<void> {
     this.isSuspended = false;
-    await this.turns.take(() => this.applier.startInOrder());
+    await this.lock.take(() => this.applier.startInOrder());
     if (this.applier.unavailable.length > 0) this.retries.after(RETRY_MS);
   }
 
@@ -138,7 +138,7 @@ export class NetworksReconciler {
   }
 
   private async retryNow(): Promise<void> {
-    for (const id of this.applier.unavailable) await this.turns.take(async () => (this.isAtRest ? undefined : this.applier.retry(id)));
+    for (const id of this.applier.unavailable) await this.lock.take(async () => (this.isAtRest ? undefined : this.applier.retry(id)));
     // The pass retries address sets and deleted networks, and schedules the next retry.
     if (!this.retries.isStopped) await this.reconcile();
   }

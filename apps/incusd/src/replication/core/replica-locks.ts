@@ -7,12 +7,13 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 
 /**
- * Serializes the work on the trees of each row of this member. A turn begins with the row as it finally is: a commit that may still be
+ * Serializes the work on the trees of each row of this member. The holder of a lock gets the row as it finally is: a
+ * commit that may still be
  * under way, after an error or a crash, is called off first. Otherwise a tree could be removed and then become the copy.
  */
 @Injectable()
 export class ReplicaLocks {
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
   private readonly transfers = new Map<number, AbortController>();
   private readonly unsure = new Set<number>();
   private settledAtStart: Promise<void> | undefined;
@@ -24,7 +25,7 @@ export class ReplicaLocks {
 
   /** @returns undefined if the row is gone */
   run<T>(id: number, work: (row: ReplicaRecord) => Promise<T>): Promise<T | undefined> {
-    return this.turns.run(`${id}`, async () => {
+    return this.locks.run(`${id}`, async () => {
       await this.settle(id);
       const row = await this.store.read((view) => findReplicaById(view, id));
       return row?.nodeId === this.thisMember.id ? work(row) : undefined;
@@ -45,7 +46,7 @@ export class ReplicaLocks {
     for (const [key, abort] of this.transfers) if (id === undefined || key === id) abort.abort(conflict('The transfer was interrupted'));
   }
 
-  /** Changes a row inside its turn. */
+  /** Changes a row while holding its lock. */
   async commit(id: number, work: (tx: Tx) => void | Promise<void>): Promise<void> {
     this.unsure.add(id);
     await this.store.transaction(async (tx) => work(tx));

@@ -23,7 +23,7 @@ export class ReplicaSweeper {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
+    @Inject(ReplicaLocks) private readonly locks: ReplicaLocks,
     @Inject(Spares) private readonly spares: Spares,
     @Log private readonly log: Log,
   ) {}
@@ -39,14 +39,14 @@ export class ReplicaSweeper {
     }
   }
 
-  /** Takes the row's turn. Never rejects: the next sweep tries again. */
+  /** Takes the row's lock. Never rejects: the next sweep tries again. */
   async sweepLater(id: number): Promise<void> {
-    await this.turns
+    await this.locks
       .run(id, (row) => this.sweep(row))
       .catch((error: unknown) => this.log.warn({ err: error, replica: id }, 'could not remove outdated copies of an instance'));
   }
 
-  /** Must be called inside the row's turn. A row without an instance is deleted after its trees. */
+  /** Must be called while holding the row's lock. A row without an instance is deleted after its trees. */
   async sweep(row: ReplicaRecord): Promise<void> {
     if (row.state !== 'copy') return;
     const trees = await this.treesOf(row.key);
@@ -56,7 +56,7 @@ export class ReplicaSweeper {
       const instance = findInstanceById(view, row.instanceId ?? 0);
       return instance === undefined ? undefined : planReplication(view, instance, isSharedPool);
     });
-    // A move or a failover changes the row outside its turn, and then needs all the trees.
+    // A move or a failover changes the row without its lock, and then needs all the trees.
     if (plan !== undefined && plan.replicas.find(({ id }) => id === row.id)?.state !== 'copy') return;
     // After a restore of the database, the only complete copy may have a mark that the row does not know.
     if (plan !== undefined && row.takenAt !== undefined && !trees.some(({ label }) => label === row.mark)) return;

@@ -29,7 +29,7 @@ export class Demotion {
     @Inject(MoveCleanup) private readonly cleanup: MoveCleanup,
   ) {}
 
-  /** Must be called inside the row's turn. @param signal Ends the wait for the instance's turn, which a promotion may hold. */
+  /** Must be called while holding the row's lock. @param signal Ends the wait for the instance's lock, which a promotion may hold. */
   async run(row: ReplicaRecord, signal: AbortSignal): Promise<void> {
     const left = await this.release(row);
     signal.throwIfAborted();
@@ -38,7 +38,7 @@ export class Demotion {
     for (const [trees, volume] of left) await this.demote(trees, volume, labelOf(row));
   }
 
-  /** For an instance that has fallen back to these volumes. Must be called inside the turns of the instance and of the row. */
+  /** For an instance that has fallen back to these volumes. Must be called while holding the locks of the instance and of the row. */
   async beforePromotion(row: ReplicaRecord): Promise<void> {
     for (const [trees, volume] of await this.release(row)) await this.demote(trees, volume, labelOf(row));
   }

@@ -25,12 +25,12 @@ export class Promotion {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
+    @Inject(ReplicaLocks) private readonly locks: ReplicaLocks,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Log private readonly log: Log,
   ) {}
 
-  /** Must be called inside the turns of the instance and of the row. */
+  /** Must be called while holding the locks of the instance and of the row. */
   async run(row: ReplicaRecord): Promise<void> {
     const instance = this.store.readNow((view) => findInstanceById(view, row.instanceId ?? 0));
     // Also without the instance: its custom volumes outlive it.
@@ -40,7 +40,7 @@ export class Promotion {
       if (volume?.nodeId === row.nodeId) await this.promote(row, volume, instance);
     }
     if (instance?.nodeId === row.nodeId) this.volumes.link(rootVolumeOf(instance));
-    await this.turns.commit(row.id, (tx) => changeReplica(tx, row, { ...NO_COPY, state: 'copy' }));
+    await this.locks.commit(row.id, (tx) => changeReplica(tx, row, { ...NO_COPY, state: 'copy' }));
     if (instance !== undefined) this.warn(row, instance);
   }
 

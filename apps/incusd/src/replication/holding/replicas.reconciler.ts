@@ -62,7 +62,7 @@ export class ReplicasReconciler {
     for (const id of this.retries.keys()) if (!rows.some((row) => row.id === id)) this.retries.delete(id);
     for (const row of rows) {
       const [retry, running] = [this.retries.get(row.id), this.underway.get(row.id)];
-      // A promotion takes the instance's turn at once, even while the last steps of an earlier role are under way.
+      // A promotion takes the instance's lock at once, even while the last steps of an earlier role are under way.
       const isBusy = running !== undefined && (row.state !== 'promoting' || running.row.state === 'promoting');
       if (isBusy || (retry?.timer !== undefined && retry.state === row.state)) continue;
       const rescues = [...this.underway.values()].filter((one) => one.row.state === 'diverged').length;

@@ -26,7 +26,7 @@ export class RescueSender {
     @Log private readonly log: Log,
   ) {}
 
-  /** Must be called inside the row's turn, after the demotion. @returns false if the instance has been deleted */
+  /** Must be called while holding the row's lock, after the demotion. @returns false if the instance has been deleted */
   async send(row: ReplicaRecord, signal: AbortSignal): Promise<boolean> {
     const instance = this.store.readNow((view) => findInstanceById(view, row.instanceId ?? 0));
     const sent: VolumeTrees[] = [];

@@ -12,34 +12,34 @@ import { RescueSender } from './rescue-sender.js';
 export class RoleChanges {
   constructor(
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
+    @Inject(ReplicaLocks) private readonly locks: ReplicaLocks,
     @Inject(Promotion) private readonly promotion: Promotion,
     @Inject(Demotion) private readonly demotion: Demotion,
     @Inject(RescueSender) private readonly rescue: RescueSender,
     @Inject(ReplicaSweeper) private readonly sweeper: ReplicaSweeper,
   ) {}
 
-  /** Takes the instance's turn before it returns, so that a start waits for the promotion. */
+  /** Takes the instance's lock before it returns, so that a start waits for the promotion. */
   async promote({ id, instanceId = 0 }: ReplicaRecord): Promise<void> {
-    this.turns.interrupt(id);
+    this.locks.interrupt(id);
     this.runtime.arrive(instanceId);
     await this.runtime.exclusive(instanceId, 'move', async () => {
-      await this.turns.run(id, async (row) => void (isTakingBack(row) && (await this.takeBack(row))));
-      await this.turns.run(id, async (row) => void (row.state === 'promoting' && (await this.promotion.run(row))));
+      await this.locks.run(id, async (row) => void (isTakingBack(row) && (await this.takeBack(row))));
+      await this.locks.run(id, async (row) => void (row.state === 'promoting' && (await this.promotion.run(row))));
     });
     void this.sweeper.sweepLater(id);
   }
 
   /** For a row whose instance has left this member, or is gone. */
   async leave({ id }: ReplicaRecord): Promise<void> {
-    this.turns.interrupt(id);
-    await this.turns.transfer(id, async (row, signal) => {
+    this.locks.interrupt(id);
+    await this.locks.transfer(id, async (row, signal) => {
       if (row.state !== 'departed' && row.state !== 'diverged') return;
       await this.demotion.run(row, signal);
       if (row.state === 'diverged' && (await this.rescue.send(row, signal))) return;
-      await this.turns.commit(id, (tx) => changeReplica(tx, row, { state: 'copy' }));
+      await this.locks.commit(id, (tx) => changeReplica(tx, row, { state: 'copy' }));
     });
-    await this.turns.run(id, (row) => this.sweeper.sweep(row));
+    await this.locks.run(id, (row) => this.sweeper.sweep(row));
   }
 
   sweep({ id }: ReplicaRecord): Promise<void> {
@@ -47,12 +47,12 @@ export class RoleChanges {
   }
 
   interruptAll(): void {
-    this.turns.interrupt();
+    this.locks.interrupt();
   }
 
   /** Names and snapshots may have changed since the instance left, so its volumes first become a copy like any other. */
   private async takeBack(row: ReplicaRecord): Promise<void> {
     await this.demotion.beforePromotion(row);
-    await this.turns.commit(row.id, (tx) => changeReplica(tx, row, { takenAt: row.since }));
+    await this.locks.commit(row.id, (tx) => changeReplica(tx, row, { takenAt: row.since }));
   }
 }

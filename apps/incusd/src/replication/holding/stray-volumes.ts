@@ -25,11 +25,14 @@ const successorOf = (view: View, { volume }: VolumeTrees): StorageVolumeRecord |
 export class StrayVolumes {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(WarningsService) private readonly warnings: WarningsService,
   ) {}
 
-  /** Must be called inside the row's turn, for a volume with a diverged tree. Safe to repeat. @returns false if the volume is deleted */
+  /**
+   * Must be called while holding the row's lock, for a volume with a diverged tree. Safe to repeat. @returns false if the volume is
+   * deleted
+   */
   async keep(row: ReplicaRecord, trees: VolumeTrees): Promise<boolean> {
     const current = trees.volume.type === 'custom' ? this.store.readNow((view) => successorOf(view, trees)) : undefined;
     if (current === undefined) return false;
@@ -56,7 +59,7 @@ export class StrayVolumes {
     const key = { pool: volume.pool, project: current.project, type: 'custom', name, nodeId } as const;
     const description = `What this member had of volume ${quote(current.name)} at the failover of ${since}`;
     const config = Object.fromEntries(Object.entries(current.config).filter(([one]) => !/^(snapshots|backups)\./.test(one)));
-    return this.turns.run(key, async () => {
+    return this.locks.run(key, async () => {
       const isOnDisk = await driver.volumes.exists(pool, refOf({ ...volume, ...key }));
       const kept = await this.store.transaction(async (tx) => {
         if (!isOnDisk && findStorageVolume(tx, key) === undefined)

@@ -13,7 +13,10 @@ import { planOn } from '../core/own-plan.js';
 
 const endOf = ({ plan, move }: PlannedMove): MoveEnd => moveEnd('departure', plan.from, move.token);
 
-/** The rows and the journal record of a move through a copy, which are those of any other move. Call each method inside the instance's turn. */
+/**
+ * The rows and the journal record of a move through a copy, which are those of any other move. Call each method while holding the
+ * instance's lock.
+ */
 @Injectable()
 export class Handover {
   constructor(
@@ -29,7 +32,7 @@ export class Handover {
     return this.planner.plan(await this.checks.current(id), target, { ...options, withVolumes: true });
   }
 
-  /** From here until {@link conclude} the instance cannot start, although its turn is free. */
+  /** From here until {@link conclude} the instance cannot start, although its lock is free. */
   async open(planned: PlannedMove): Promise<void> {
     await this.ends.begin(endOf(planned));
     await this.records.begin(planned).catch(async (error: unknown) => {
@@ -41,7 +44,7 @@ export class Handover {
   /** @param mark The state that the target has received since {@link open}. */
   async commit(caller: Caller | undefined, opened: PlannedMove, options: MoveOptions, mark: string): Promise<void> {
     const { instance, target, move } = opened;
-    // Its configuration may have changed while the turn was free.
+    // Its configuration may have changed while the lock was free.
     const planned = { ...(await this.plan(instance.id, target, options)), move };
     const identity = ({ plan, instance: { config } }: PlannedMove): string =>
       [plan.from.pool, plan.from.key, config['volatile.uuid.generation']].join();

@@ -15,10 +15,10 @@ export class MovedVolumes {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
   ) {}
 
-  /** Runs `commit` in the turns of the volumes. @throws Fault `conflict` if one is busy, or was restored since `sinceMs` */
+  /** Runs `commit` while holding the locks of the volumes. @throws Fault `conflict` if one is busy, or was restored since `sinceMs` */
   async whileUnchanged({ id, nodeId }: InstanceRecord, sinceMs: number, commit: () => Promise<void>): Promise<void> {
     const volumes = this.store.readNow((view) => planOn(view, id, nodeId)).volumes.filter(({ type }) => type === 'custom');
     const checkAndCommit = async (): Promise<void> => {
@@ -29,6 +29,6 @@ export class MovedVolumes {
       }
       await commit();
     };
-    await this.turns.runAll(volumes, checkAndCommit, { onlyReads: true, timeoutMs: LOCK_TIMEOUT_MS });
+    await this.locks.runAll(volumes, checkAndCommit, { onlyReads: true, timeoutMs: LOCK_TIMEOUT_MS });
   }
 }

@@ -26,7 +26,7 @@ export class ShortStop {
 
   /** @returns Whether the instance runs. @throws Fault if it cannot move there now */
   async check(id: number, target: NodeRecord, options: MoveOptions): Promise<boolean> {
-    await this.checks.checkInTurn(id, target, options);
+    await this.checks.checkLocked(id, target, options);
     return this.runtime.isRunning(id);
   }
 
@@ -41,7 +41,7 @@ export class ShortStop {
     const fail = (error: unknown): undefined => void (attempt.failure = error);
     const beforeMoment = (): Promise<void> =>
       this.runtime.exclusive(id, 'move', async () => {
-        const instance = await this.checks.checkInTurn(id, target, options);
+        const instance = await this.checks.checkLocked(id, target, options);
         attempt.wasRunning = this.runtime.isRunning(id);
         if (attempt.wasRunning) await this.restarts.stop(instance);
         await this.runtime.recover(id);
@@ -70,7 +70,7 @@ export class ShortStop {
     try {
       return await this.runtime.exclusive(id, 'move', finish);
     } finally {
-      // The turn is refused after a failover, and while an NBD client is connected.
+      // The lock is refused after a failover, and while an NBD client is connected.
       if (!isConcluded && planned !== undefined) await this.handover.conclude(planned);
     }
   }

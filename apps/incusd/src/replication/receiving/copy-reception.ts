@@ -23,11 +23,11 @@ export class CopyReception {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
+    @Inject(ReplicaLocks) private readonly locks: ReplicaLocks,
     @Inject(Spares) private readonly spares: Spares,
   ) {}
 
-  /** Must be called inside the row's turn. */
+  /** Must be called while holding the row's lock. */
   async receive(row: ReplicaRecord, { instance: id, sender, mark, volumes: ids }: Greeting, order: ReplicaOrder): Promise<void> {
     const { instance, volumes } = this.store.readNow((view) => planOn(view, id, sender));
     if (volumes.map((volume) => volume.id).join() !== ids.join())
@@ -58,7 +58,7 @@ export class CopyReception {
         settledMs: receiver?.settledMs,
       });
     }
-    await this.turns.commit(row.id, (tx) => commitCopy(tx, row, sender, { mark, takenAt, sentBytes, durationMs, volumes: copied }));
+    await this.locks.commit(row.id, (tx) => commitCopy(tx, row, sender, { mark, takenAt, sentBytes, durationMs, volumes: copied }));
     for (const receiver of receivers.values()) receiver.committed();
   }
 }

@@ -8,11 +8,11 @@ import { ReplicaLocks } from '../core/replica-locks.js';
 import { CopyReception } from './copy-reception.js';
 import { RescueReception } from './rescue-reception.js';
 
-/** Runs one incoming transfer in the turn of its row, and then removes what it has outdated or left unfinished. */
+/** Runs one incoming transfer while holding the lock of its row, and then removes what it has outdated or left unfinished. */
 @Injectable()
 export class ReplicaSessions {
   constructor(
-    @Inject(ReplicaLocks) private readonly turns: ReplicaLocks,
+    @Inject(ReplicaLocks) private readonly locks: ReplicaLocks,
     @Inject(CopyReception) private readonly copies: CopyReception,
     @Inject(RescueReception) private readonly rescues: RescueReception,
     @Inject(ReplicaSweeper) private readonly sweeper: ReplicaSweeper,
@@ -21,9 +21,9 @@ export class ReplicaSessions {
 
   async run(rowId: number, greeting: Greeting, channel: WebSocketChannel, closed: AbortSignal): Promise<void> {
     // There is one sender of a copy, so an earlier connection is dead.
-    if (greeting.purpose === 'copy') this.turns.interrupt(rowId);
+    if (greeting.purpose === 'copy') this.locks.interrupt(rowId);
     try {
-      const isDone = await this.turns.transfer(rowId, async (row, interrupted) => {
+      const isDone = await this.locks.transfer(rowId, async (row, interrupted) => {
         if (row.state !== 'copy' || row.instanceId !== greeting.instance) return false;
         interrupted.addEventListener('abort', () => channel.abort(conflict('The transfer was interrupted')), { once: true });
         const order = { channel, signal: AbortSignal.any([closed, interrupted]), onProgress: () => undefined };

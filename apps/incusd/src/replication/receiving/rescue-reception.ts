@@ -23,7 +23,7 @@ export class RescueReception {
     @Inject(RescuedSnapshots) private readonly snapshots: RescuedSnapshots,
   ) {}
 
-  /** Must be called inside the turn of this member's own row. */
+  /** Must be called while holding the lock of this member's own row. */
   async receive(own: ReplicaRecord, { instance: id, sender, mark, volumes: ids }: Greeting, order: ReplicaOrder): Promise<void> {
     const { instance } = this.store.readNow((view) => planOn(view, id, own.nodeId));
     const diverged = this.store.readNow((view) => findReplica(view, id, sender));

@@ -38,7 +38,7 @@ export class RescuedSnapshots {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(VolumeLocks) private readonly volumeTurns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly volumeLocks: VolumeLocks,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Log private readonly log: Log,
@@ -62,7 +62,7 @@ export class RescuedSnapshots {
         commit,
       );
     const custom = volumes.flatMap(({ volume }) => (volume.type === 'custom' ? [volume] : []));
-    await this.volumeTurns.runAll(custom, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', place, { timeoutMs: PATIENCE_MS }));
+    await this.volumeLocks.runAll(custom, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', place, { timeoutMs: PATIENCE_MS }));
     this.volumes.link(rootVolumeOf(instance));
     this.log.info({ instance: instance.name, project: instance.project, snapshot: name }, 'saved the data of a lost member as a snapshot');
   }

@@ -12,7 +12,7 @@ export type Update = (options: SendOptions) => Promise<string>;
 /** Every update of a copy goes through here: one at a time for each copy, with its error recorded. */
 @Injectable()
 export class CopyUpdates {
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
 
   constructor(
     @Inject(ReplicaRows) private readonly rows: ReplicaRows,
@@ -21,7 +21,7 @@ export class CopyUpdates {
   ) {}
 
   async update(instanceId: number, target: NodeRecord, options: SendOptions): Promise<void> {
-    await this.turns.run(`${instanceId}/${target.id}`, () => this.send(instanceId, target, options));
+    await this.locks.run(`${instanceId}/${target.id}`, () => this.send(instanceId, target, options));
   }
 
   /** During `work` the target keeps a copy, whatever the configuration says, and no other update of that copy runs. */
@@ -30,7 +30,7 @@ export class CopyUpdates {
     if (moveTargets.has(instanceId)) throw conflict('The instance is being moved already');
     moveTargets.set(instanceId, target.id);
     try {
-      return await this.turns.run(`${instanceId}/${target.id}`, async () =>
+      return await this.locks.run(`${instanceId}/${target.id}`, async () =>
         work((options) => this.send(instanceId, target, options), await this.sender.sendsInAdvance(await this.rows.align(instanceId))),
       );
     } finally {

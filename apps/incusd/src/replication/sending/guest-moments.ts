@@ -40,7 +40,7 @@ export class GuestMoments {
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(VolumeLocks) private readonly volumeTurns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly volumeLocks: VolumeLocks,
     @DiskMoments private readonly disks: DiskMoments,
   ) {}
 
@@ -68,8 +68,8 @@ export class GuestMoments {
       for (const update of updates) await update.after(moments[ofDisks.findIndex((one) => one.update === update)]);
     };
     if (ofDisks.length === 0) {
-      // The wait for the instance is limited, so a change that takes the two turns in the other order cannot deadlock with this.
-      await this.inVolumeTurns(order, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atMoment)));
+      // The wait for the instance is limited, so a change that takes the two locks in the other order cannot deadlock with this.
+      await this.withVolumeLocks(order, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atMoment)));
       await after([]);
       return takenAt;
     }
@@ -81,7 +81,7 @@ export class GuestMoments {
     }));
     // The disks need no pause, but the volumes of files that a VM has mounted do.
     const hasFiles = ofDisks.length < updates.length;
-    const besideDisks = hasFiles ? () => this.inVolumeTurns(order, () => this.frozen(order, atMoment)) : atMoment;
+    const besideDisks = hasFiles ? () => this.withVolumeLocks(order, () => this.frozen(order, atMoment)) : atMoment;
     const late = new AbortController();
     const timer = clock.after(DISKS_WAIT_MS, () =>
       late.abort(conflict('The disks of the instance are busy with a backup or another operation')),
@@ -99,9 +99,9 @@ export class GuestMoments {
   }
 
   /** Keeps a restore away from the custom volumes of files. */
-  private inVolumeTurns({ plan: { volumes }, link }: MomentOrder, work: () => Promise<void>): Promise<void> {
+  private withVolumeLocks({ plan: { volumes }, link }: MomentOrder, work: () => Promise<void>): Promise<void> {
     const ofFiles = volumes.filter(({ type, contentType }) => type === 'custom' && contentType === 'filesystem');
-    return this.volumeTurns.runAll(ofFiles, work, { signal: link.signal, timeoutMs: LOCK_TIMEOUT_MS });
+    return this.volumeLocks.runAll(ofFiles, work, { signal: link.signal, timeoutMs: LOCK_TIMEOUT_MS });
   }
 
   /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */

@@ -44,7 +44,7 @@ export function rowChanges({ instance, targets, replicas, unknown }: Replication
 export class ReplicaRows {
   /** By instance: the member that it is moving to. */
   readonly moveTargets = new Map<number, number>();
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
   /**
    * By instance: this member's row when the guest was put under the lease. Each start sees to that itself while that row lasts. An
    * instance that has left and come back may have started without rows, and then has a new one.
@@ -64,7 +64,7 @@ export class ReplicaRows {
 
   /** Call before each update: no copy may be complete before the fence would end the guest. @returns The plan with its new rows. */
   align(id: number): Promise<ReplicationPlan> {
-    return this.turns.run(`${id}`, async () => {
+    return this.locks.run(`${id}`, async () => {
       const before = await this.store.read((view) => planOn(view, id, this.thisMember.id));
       const { missing, unwanted } = rowChanges(before, this.moveTargets.get(id));
       const own = before.replicas.find(({ nodeId }) => nodeId === this.thisMember.id);
@@ -104,7 +104,7 @@ export class ReplicaRows {
       // On a shared pool it stays under the lease.
       if (volumes.length > 0) this.lease.cover(key, undefined);
     } else if (own === undefined || this.leased.get(instance.id) !== own.id) {
-      // In its turn, because a start that is under way may have seen no rows. A rename would have stopped it.
+      // With its lock, because a start that is under way may have seen no rows. A rename would have stopped it.
       await this.runtime.exclusiveSoon(instance.id, 'update', async () => this.lease.cover(key, this.runtime.leaseEpoch), {
         leavesFiles: true,
       });

@@ -16,7 +16,7 @@ export interface MomentsRequest {
   readonly disks: readonly (MomentOrder & { readonly volume: StorageVolumeRecord })[];
   /** Flushes the guest's file systems before the moment, if it has an agent. They are not frozen. */
   readonly quiesce: boolean;
-  /** Called right after the moment, in the instance's turn: for NVRAM and TPM state. Keep it short. The guest is not paused. */
+  /** Called right after the moment, while holding the instance's lock: for NVRAM and TPM state. Keep it short. The guest is not paused. */
   readonly atMoment?: () => Promise<void>;
   readonly signal: AbortSignal;
 }
@@ -26,7 +26,7 @@ export interface DiskMoments {
   /**
    * The moments, in the order of the disks, are valid until `work` ends. A later request gets the changes since these marks if `work`
    * succeeded, and in any case those since the marks in `since`: so a reader may crash, or fail, before it has stored the new mark.
-   * Must not be called in the turn of the instance or volume. Waits for other readers of the same VM. A stop, start, move or
+   * Must not be called while holding the lock of the instance or volume. Waits for other readers of the same VM. A stop, start, move or
    * deletion may interrupt it: the moments then fail with a Fault `conflict`.
    */
   read<T>(request: MomentsRequest, work: (moments: readonly DiskMoment[]) => Promise<T>): Promise<T>;

@@ -28,7 +28,7 @@ export async function reconcileDiskSize(directory: string, config: ConfigMap, fo
     await followers.raiseSetting(bytes % 2 ** 20 === 0 ? `${bytes / 2 ** 20}MiB` : `${bytes}B`);
 }
 
-/** For a custom block volume after a restore or refresh. Call it in the volume's turn. */
+/** For a custom block volume after a restore or refresh. Call it while holding the volume's lock. */
 export async function reconcileVolumeSize(
   store: Store,
   { driver, spec }: { readonly driver: StorageDriver; readonly spec: PoolSpec },

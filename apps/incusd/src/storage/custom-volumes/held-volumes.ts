@@ -38,7 +38,7 @@ export class HeldVolumes {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(KnownPools) private readonly known: KnownPools,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Log log: Log,
   ) {
@@ -78,13 +78,13 @@ export class HeldVolumes {
     await driver.volumes.lend?.(spec, refOf(volume));
   }
 
-  /** Until {@link settleArrival}, the volume stays with the member from which its VM is being live-migrated. */
+  /** Until {@link concludeArrival}, the volume stays with the member from which its VM is being live-migrated. */
   expectArrival({ id }: StorageVolumeRecord): void {
     this.arriving.add(id);
   }
 
   /** @param isHere Whether the VM belongs to this member in the end. */
-  async settleArrival(volume: StorageVolumeRecord, isHere: boolean): Promise<void> {
+  async concludeArrival(volume: StorageVolumeRecord, isHere: boolean): Promise<void> {
     const wasExpected = this.arriving.delete(volume.id);
     if (isHere) await this.activate(volume);
     else if (wasExpected && !isForMany(volume)) this.release(volume);
@@ -139,7 +139,7 @@ export class HeldVolumes {
     void this.releases.run(volume.id, async () => {
       if (!this.mounts.isUsable(volume.pool)) return;
       const { driver, spec } = this.mounts.usable(volume.pool);
-      await this.turns.run(volume, () => driver.volumes.deactivate(spec, refOf(volume)), { urgent: 'attach', givesUp: true });
+      await this.locks.run(volume, () => driver.volumes.deactivate(spec, refOf(volume)), { urgent: 'attach', givesUp: true });
     });
   }
 }

@@ -35,7 +35,7 @@ export class RemoteVolumesReconciler {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Log log: Log,
   ) {
     const isDue = (): boolean => this.offline().length > 0;
@@ -91,7 +91,7 @@ export class RemoteVolumesReconciler {
     // An exclusive volume is taken by its first use.
     if (volume === undefined || isExclusivePool({ driver: volume.driver, config: {} })) return;
     const { driver, spec } = this.mounts.usable(volume.pool);
-    await this.turns.run(volume, () => driver.volumes.finishRestore(spec, refOf(volume)), { onlyReads: true });
+    await this.locks.run(volume, () => driver.volumes.finishRestore(spec, refOf(volume)), { onlyReads: true });
   }
 }
 

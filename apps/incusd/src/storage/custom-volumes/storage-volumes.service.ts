@@ -54,7 +54,7 @@ export class StorageVolumesService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @ForeignObjects private readonly foreign: ForeignObjects,
@@ -128,7 +128,7 @@ export class StorageVolumesService {
       await insertStorageVolume(tx, { ...key, description: post.description, createdAt: new Date().toISOString(), config });
       tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
     };
-    await this.turns.run(key, () => this.changes.run([{ records: [{ kind: 'volume-creation', volume: key }], apply, rows }]));
+    await this.locks.run(key, () => this.changes.run([{ records: [{ kind: 'volume-creation', volume: key }], apply, rows }]));
   }
 
   /** The row goes first: from then on nothing can start to use the volume. */
@@ -155,7 +155,7 @@ export class StorageVolumesService {
       await this.store.transaction(rows);
       await driver.images.delete(spec, volume.name);
     };
-    await this.turns.run(volume, remove, { urgent: 'delete', givesUp: true });
+    await this.locks.run(volume, remove, { urgent: 'delete', givesUp: true });
   }
 
   /** @throws Fault as {@link remove} would */

@@ -26,7 +26,7 @@ export class VolumeRebuildService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @Inject(OperationsService) private readonly operations: OperationsService,
@@ -40,7 +40,7 @@ export class VolumeRebuildService {
       description: 'Rebuilding storage volume',
       project: caller.project,
       resources: { storage_volumes: [link(caller.project, ...addressOf(named))] },
-      run: (_operation, signal) => this.turns.run(volume, () => this.rebuild(caller, named, signal)),
+      run: (_operation, signal) => this.locks.run(volume, () => this.rebuild(caller, named, signal)),
     });
   }
 

@@ -25,7 +25,7 @@ export class VolumeUpdateService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(StorageVolumesService) private readonly volumes: StorageVolumesService,
     @AttachedDisks private readonly attached: AttachedDisks,
   ) {}
@@ -68,7 +68,7 @@ export class VolumeUpdateService {
         tx.emit(volumeEvent(caller, 'storage-volume-updated', again.volume));
       });
     };
-    await this.turns.run(known, () => Undo.run(work));
+    await this.locks.run(known, () => Undo.run(work));
   }
 }
 

@@ -51,7 +51,7 @@ export class DaemonStorageService {
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(Recovery) private readonly recovery: Recovery,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(DaemonFolders) private readonly folders: DaemonFolders,
     @Log private readonly log: Log,
   ) {}
@@ -153,7 +153,7 @@ export class DaemonStorageService {
 
   private async emptyAbandoned(volume: Place): Promise<void> {
     const key = { ...volume, type: 'custom' } as const;
-    await this.turns.run(key, async () => {
+    await this.locks.run(key, async () => {
       const name = `${volume.pool}/${volume.name}`;
       const config = this.local.config();
       const exists = this.store.readNow((view) => findStorageVolume(view, key)) !== undefined;

@@ -67,13 +67,13 @@ export class DependentArchives {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(DependentLocks) private readonly turns: DependentLocks,
+    @Inject(DependentLocks) private readonly locks: DependentLocks,
     @Inject(VolumeImportService) private readonly imports: VolumeImportService,
   ) {}
 
   /** Their snapshots do not change until `pack` ends. */
   packing(owner: Owner, withSnapshots: boolean, pack: (dependents: PackedDependents) => Promise<void>): Promise<void> {
-    return this.turns.hold(owner, { onlyReads: true }, async (dependents) => {
+    return this.locks.hold(owner, { onlyReads: true }, async (dependents) => {
       const packed = [];
       for (const dependent of dependents) packed.push(await this.packed(dependent, withSnapshots));
       await pack({ described: packed.map(({ described }) => described), trees: packed.flatMap(({ trees }) => trees) });

@@ -66,7 +66,7 @@ export class DependentArrivals {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
   ) {}
 
   /** @param work Creates the instance, with these steps before its own. */
@@ -74,7 +74,7 @@ export class DependentArrivals {
     if (volumes.length === 0) return work([]);
     const makeAll = (): Promise<void> => work(volumes.flatMap((one) => this.steps(caller, one)));
     const held = volumes.flatMap(({ volume, source }) => (source === undefined ? [volume] : [volume, source]));
-    return this.turns.runAll(
+    return this.locks.runAll(
       held,
       async () => {
         await this.store.read((view) => this.admit(view, caller, volumes));

@@ -48,7 +48,9 @@ export class DependentCopies {
     @Inject(VolumeCopyService) private readonly copies: VolumeCopyService,
   ) {}
 
-  /** @param what The instance's snapshot that is copied, or the snapshots that are copied with it. Call in the instance's turn. */
+  /**
+   * @param what The instance's snapshot that is copied, or the snapshots that are copied with it. Call while holding the instance's lock.
+   */
   arriving(
     { from, to }: DependentCopy,
     what: { readonly snapshot: string | undefined; readonly snapshots: readonly string[] },

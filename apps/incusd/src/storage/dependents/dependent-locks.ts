@@ -9,18 +9,18 @@ import { VolumeLocks, type VolumeLockOptions } from '../custom-volumes/volume-lo
 
 export type Owner = Pick<InstanceRecord, 'id' | 'devices'>;
 
-/** Reads the instance again: the rename of a volume changes its devices without waiting for its turn. */
+/** Reads the instance again: the rename of a volume changes its devices without waiting for the lock. */
 export function currentDependents(view: View, { id, devices }: Owner): Dependent[] {
   const instance = dependentDisks(devices).length === 0 ? undefined : findInstanceById(view, id);
   return instance === undefined ? [] : dependentsOf(view, instance);
 }
 
-/** Keeps the dependent volumes of an instance from changing. The instance's turn always comes before theirs. */
+/** Keeps the dependent volumes of an instance from changing. The instance's lock always comes before theirs. */
 @Injectable()
 export class DependentLocks {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
   ) {}
 
   of(owner: Owner): Dependent[] {
@@ -36,7 +36,7 @@ export class DependentLocks {
       if (namesOf(now) !== namesOf(before)) throw conflict('A dependent volume was renamed or moved during the request; try again');
       return work(now);
     };
-    return this.turns.runAll(
+    return this.locks.runAll(
       before.map(({ volume }) => volume),
       locked,
       options,

@@ -48,7 +48,7 @@ export function demandDependentMoves(view: View, caller: Caller, moves: readonly
 @Injectable()
 export class DependentMoves {
   constructor(
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(VolumeMover) private readonly mover: VolumeMover,
     @Inject(ExportFiles) private readonly backups: ExportFiles,
     @ForeignObjects private readonly foreign: ForeignObjects,
@@ -68,7 +68,7 @@ export class DependentMoves {
     return nested(
       moves,
       ({ from }, inner) => this.backups.exclusive(volumeOwner(from.id), inner),
-      () => this.turns.runAll(held, moveAll, { urgent: 'move' }),
+      () => this.locks.runAll(held, moveAll, { urgent: 'move' }),
     );
   }
 }

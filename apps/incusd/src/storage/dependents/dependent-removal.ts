@@ -15,14 +15,14 @@ import type { Step } from '../../changes/step.js';
 export class DependentRemoval {
   constructor(
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(DependentLocks) private readonly turns: DependentLocks,
+    @Inject(DependentLocks) private readonly locks: DependentLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** @param work Deletes the instance, with these steps among its own. */
   run(caller: Caller | undefined, owner: Owner, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
-    return this.turns.hold(owner, { urgent: 'delete', givesUp: true }, async (dependents) => {
+    return this.locks.hold(owner, { urgent: 'delete', givesUp: true }, async (dependents) => {
       for (const { volume } of dependents) await this.check(volume);
       await work(
         dependents.map(({ volume }) => ({

@@ -25,13 +25,13 @@ export class DependentRestores {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(DependentLocks) private readonly turns: DependentLocks,
+    @Inject(DependentLocks) private readonly locks: DependentLocks,
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** Call before the instance is stopped. @throws Fault if a volume cannot be restored */
   async check(owner: Owner, snapshot: Snapshot): Promise<void> {
-    for (const volume of restoredWith(snapshot, this.turns.of(owner))) {
+    for (const volume of restoredWith(snapshot, this.locks.of(owner))) {
       if (this.store.readNow((view) => findVolumeSnapshot(view, volume.id, snapshot.name)) === undefined)
         throw invalid(
           `Dependent volume ${quote(volume.name)} has no snapshot ${quote(snapshot.name)}. Unset "dependent" on its disk to restore without it`,
@@ -42,7 +42,7 @@ export class DependentRestores {
 
   /** @param work Restores the instance, with these steps among its own. */
   run(owner: Owner, restore: RestoredSnapshot, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
-    return this.turns.hold(owner, { urgent: 'restore' }, async (dependents) => {
+    return this.locks.hold(owner, { urgent: 'restore' }, async (dependents) => {
       const volumes = restoredWith(restore.snapshot, dependents);
       await work(volumes.flatMap((volume) => this.steps(owner, volume, restore)));
       for (const volume of volumes) await reconcileVolumeSize(this.store, this.mounts.usable(volume.pool), volume);

@@ -30,7 +30,7 @@ import type { JournalRecord } from '../../changes/records.js';
 export class DependentSnapshots {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(DependentLocks) private readonly turns: DependentLocks,
+    @Inject(DependentLocks) private readonly locks: DependentLocks,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
     @ForeignObjects private readonly foreign: ForeignObjects,
@@ -39,7 +39,7 @@ export class DependentSnapshots {
   /** Locks the volumes, and gives `work` a journal record for each. @throws Fault `conflict` before `work` if a volume cannot follow */
   during(owner: Owner, change: SnapshotChange, work: (records: readonly JournalRecord[]) => Promise<void>): Promise<void> {
     // The instance may be running, and an export can keep the volumes for hours.
-    return this.turns.hold(owner, { onlyReads: true, timeoutMs: LOCK_TIMEOUT_MS }, async (dependents) => {
+    return this.locks.hold(owner, { onlyReads: true, timeoutMs: LOCK_TIMEOUT_MS }, async (dependents) => {
       const { action, name: snapshot, newName } = change;
       const volumes = dependents.map(({ volume }) => volume);
       for (const volume of volumes) {
@@ -51,11 +51,11 @@ export class DependentSnapshots {
   }
 
   async create(owner: Owner, name: string, undo: Undo, signal: AbortSignal): Promise<void> {
-    for (const { volume } of this.turns.of(owner)) await this.createOne(volume, name, undo, signal);
+    for (const { volume } of this.locks.of(owner)) await this.createOne(volume, name, undo, signal);
   }
 
   async rename(owner: Owner, name: string, newName: string, undo: Undo): Promise<void> {
-    for (const { volume } of this.turns.of(owner)) {
+    for (const { volume } of this.locks.of(owner)) {
       if (!(await this.kind.isOnDisk(volume, name))) continue;
       await this.kind.renameCopy(volume, name, newName);
       undo.add('rename a volume snapshot back', () => this.kind.renameCopy(volume, newName, name));
@@ -79,7 +79,7 @@ export class DependentSnapshots {
 
   /** As in Incus, volumes that have just become dependent get the instance's earlier snapshots, with their present content. */
   catchUp(owner: Owner, devices: readonly string[]): Promise<void> {
-    return this.turns.hold(owner, { onlyReads: true }, async (dependents) => {
+    return this.locks.hold(owner, { onlyReads: true }, async (dependents) => {
       const snapshots = this.store.readNow((view) => listInstanceSnapshots(view, owner.id));
       for (const { volume } of dependents.filter(({ device }) => devices.includes(device)))
         for (const { name, createdAt } of snapshots) {

@@ -21,7 +21,7 @@ const WORKING_PREFIX = 'incus_backup_';
  */
 @Injectable()
 export class ExportFiles {
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
 
   constructor(
     @Inject(DaemonFolders) private readonly folders: DaemonFolders,
@@ -35,7 +35,7 @@ export class ExportFiles {
 
   /** One at a time for the backups of one owner, and none while all of them move to another volume. */
   exclusive<T>(owner: OwnerKey, work: () => Promise<T>): Promise<T> {
-    return this.turns.run(owner, () => this.use(work));
+    return this.locks.run(owner, () => this.use(work));
   }
 
   /** Runs `work`, which reads or writes files of backups, while they stay where they are. */

@@ -30,7 +30,7 @@ export interface WantedExport {
 /**
  * Creates, renames and deletes backups of instances and of custom volumes.
  *
- * The row comes first, so that clients see a backup that is being made or waits for its turn; the file gets its name when it
+ * The row comes first, so that clients see a backup that is being made or waits for the lock; the file gets its name when it
  * is complete. A row without a file is what a crash leaves, and goes at the next start ({@link ./backup-sweeper.ts}).
  */
 @Injectable()
@@ -143,7 +143,7 @@ export class Exports {
   ): Promise<void> {
     const { name, ownerId, compression, optimized } = wanted;
     await Undo.run(async (undo) => {
-      // The backup may have been renamed while this request waited for its turn.
+      // The backup may have been renamed while this request waited for the lock.
       const owner = this.store.readNow((view) => kind.owner(view, ownerId));
       const place = kind.place(owner);
       const target = this.files.working();

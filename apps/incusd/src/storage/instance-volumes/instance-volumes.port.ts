@@ -81,7 +81,7 @@ export interface InstanceVolumes {
   /** At its target, before the VM starts there. @param attached Its custom volumes. */
   borrow(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void>;
   /** Before the VM resumes at either end, or after it has ended there. Waits until the other member has let go. Safe to repeat. */
-  settleLoan(volume: InstanceVolume, attached: readonly AttachedName[], resumes: boolean): Promise<void>;
+  concludeMigration(volume: InstanceVolume, attached: readonly AttachedName[], resumes: boolean): Promise<void>;
   /** Recovers the volume's pending changes, and activates it. Call it before the directory is used. @throws Fault that names a volume that is damaged or locked */
   reach(volume: InstanceVolume): Promise<void>;
   /** Absolute directory; the root file system is `rootfs` below it. */
@@ -92,7 +92,7 @@ export interface InstanceVolumes {
   /** For disk devices with `pool=` and `source=`. @throws Fault `not-found`; `conflict` while an NBD client has the volume */
   custom(pool: string, project: string, name: string): Promise<AttachedVolume>;
   /**
-   * Runs `fill` in the turn of a custom volume, unless a call for the whole volume has left content in it before.
+   * Runs `fill` while holding the lock of a custom volume, unless a call for the whole volume has left content in it before.
    * @param fill Gets the volume's directory and configuration, and returns whether there is content now.
    */
   fillOnce(volume: FilledVolume, fill: (path: string, config: Readonly<Record<string, string>>) => Promise<boolean>): Promise<void>;

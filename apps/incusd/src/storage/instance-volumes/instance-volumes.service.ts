@@ -56,7 +56,7 @@ export class InstanceVolumesService implements InstanceVolumes {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(InstanceLinks) private readonly links: InstanceLinks,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(HeldVolumes) private readonly held: HeldVolumes,
     @Inject(DependentArrivals) readonly arrivals: DependentArrivals,
     @Inject(DependentRemoval) readonly removal: DependentRemoval,
@@ -220,9 +220,9 @@ export class InstanceVolumesService implements InstanceVolumes {
     if (isExclusivePool(spec)) await driver.volumes.borrow?.(spec, refOf(volume));
   }
 
-  async settleLoan(volume: InstanceVolume, attached: readonly AttachedName[], isHere: boolean): Promise<void> {
+  async concludeMigration(volume: InstanceVolume, attached: readonly AttachedName[], isHere: boolean): Promise<void> {
     const isHeld = isHere && isExclusivePool(this.mounts.usable(volume.pool).spec);
-    await Promise.all([isHeld && this.reach(volume), ...this.heldAmong(attached).map((one) => this.held.settleArrival(one, isHere))]);
+    await Promise.all([isHeld && this.reach(volume), ...this.heldAmong(attached).map((one) => this.held.concludeArrival(one, isHere))]);
   }
 
   private heldAmong(attached: readonly AttachedName[]): StorageVolumeRecord[] {
@@ -269,8 +269,8 @@ export class InstanceVolumesService implements InstanceVolumes {
       // As in admission: this member's volume comes before a different member's of the same name.
       return findStorageVolume(view, { ...key, nodeId: this.mounts.memberId(view) }) ?? getStorageVolume(view, key);
     });
-    await this.turns.requireNoNbd(volume, { urgent: 'attach', onlyReads: volume.contentType === 'iso' });
-    await this.turns.beforeUse(volume);
+    await this.locks.requireNoNbd(volume, { urgent: 'attach', onlyReads: volume.contentType === 'iso' });
+    await this.locks.beforeUse(volume);
     await this.held.activate(volume);
     return {
       path: driver.volumes.path(spec, customRef(volume)),
@@ -299,7 +299,7 @@ export class InstanceVolumesService implements InstanceVolumes {
         await updateStorageVolume(tx, id, { description, config: { ...config, [COPIED_KEY]: 'true' } });
       });
     };
-    await this.turns.run(volume, work, { onlyReads: true });
+    await this.locks.run(volume, work, { onlyReads: true });
   }
 
   /** Inserts the row that lists a cached image among the pool's volumes. */

@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { Locks } from '@incus/base/locks.js';
 import { messageOf, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import {
@@ -36,7 +37,7 @@ export class PoolsReconciler {
   private readonly here = new Map<string, StoragePoolRecord>();
   /** Set while the database is being replaced: its content must not be applied. */
   private isHeld = false;
-  private turn: Promise<unknown> = Promise.resolve();
+  private readonly lock = new Locks();
   private readonly passes = new Loop(
     () => this.reconcile(),
     (err) => this.log.error({ err }, 'could not reconcile storage pools'),
@@ -69,7 +70,7 @@ export class PoolsReconciler {
   async stop(): Promise<void> {
     this.unwatch?.();
     await this.passes.stop();
-    await this.turn.catch(() => undefined);
+    await this.lock.untilFree('pools');
   }
 
   /** Records a change that this member made itself. Call before the change is committed. */
@@ -107,9 +108,7 @@ export class PoolsReconciler {
   }
 
   private next<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.turn.then(work, work);
-    this.turn = turn.catch(() => undefined);
-    return turn;
+    return this.lock.run('pools', work);
   }
 
   /** What is not applied now. */

@@ -91,7 +91,7 @@ export class Snapshots {
     );
   }
 
-  /** @param snapshot May have another name when its turn comes. */
+  /** @param snapshot May have another name when it gets the lock. */
   async rename(
     caller: Caller,
     kind: SnapshotKind,
@@ -135,7 +135,7 @@ export class Snapshots {
     );
   }
 
-  /** Deletes the snapshots that the source of a refresh lacks, unless the refresh will be refused. Call in the owner's turn. */
+  /** Deletes the snapshots that the source of a refresh lacks, unless the refresh will be refused. Call while holding the owner's lock. */
   async prepareRefresh<O extends SnapshotOwner>(
     caller: Caller | undefined,
     kind: SnapshotKind<O>,

@@ -69,7 +69,7 @@ export class VolumeCopyService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
@@ -87,7 +87,7 @@ export class VolumeCopyService {
       project: caller.project,
       resources: {},
       run: (_operation, signal) =>
-        this.turns.runAll([plan.source.volume, plan.target], () =>
+        this.locks.runAll([plan.source.volume, plan.target], () =>
           isRefresh ? this.refresh(caller, plan, signal) : this.carryOut(caller, plan, signal),
         ),
     });
@@ -239,7 +239,7 @@ export class VolumeCopyService {
     undo.add('remove a snapshot', () => driver.snapshots.delete(spec, { ...refOf(target), snapshot: name }));
   }
 
-  /** The volume may have been changed or renamed while this request waited for its turn. */
+  /** The volume may have been changed or renamed while this request waited for the lock. */
   private async current({ volume, snapshot }: Source): Promise<Source> {
     return this.store.read((view) => {
       const found = getStorageVolume(view, volume);

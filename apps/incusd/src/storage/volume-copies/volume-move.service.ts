@@ -19,7 +19,7 @@ export class VolumeMoveService {
   constructor(
     @Inject(VolumeMovePlanner) private readonly planner: VolumeMovePlanner,
     @Inject(VolumeMover) private readonly mover: VolumeMover,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(ExportFiles) private readonly backups: ExportFiles,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ForeignObjects private readonly foreign: ForeignObjects,
@@ -53,6 +53,6 @@ export class VolumeMoveService {
       if (from.pool !== to.pool) await this.foreign.check(from, { action: 'move' });
       await this.changes.run(this.mover.steps(caller, plan, action, signal));
     };
-    return this.backups.exclusive(volumeOwner(from.id), () => this.turns.runAll([from, to], locked, { urgent: 'move' }));
+    return this.backups.exclusive(volumeOwner(from.id), () => this.locks.runAll([from, to], locked, { urgent: 'move' }));
   }
 }

@@ -38,7 +38,7 @@ export class VolumeExportKind implements ExportKind<StorageVolumeRecord> {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
   ) {}
 
   owner(view: View, id: number): StorageVolumeRecord {
@@ -73,7 +73,7 @@ export class VolumeExportKind implements ExportKind<StorageVolumeRecord> {
 
   /** No snapshot may be created or deleted until this ends. */
   pack(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {
-    return this.turns.run(volume, () => this.packNow(volume, order), { onlyReads: true });
+    return this.locks.run(volume, () => this.packNow(volume, order), { onlyReads: true });
   }
 
   private async packNow(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {

@@ -64,7 +64,7 @@ export class VolumeImportService {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(Uploads) private readonly uploads: Uploads,
   ) {}
 
@@ -82,7 +82,7 @@ export class VolumeImportService {
         ...shown(caller, pool, volume.name),
         description: 'Restoring custom volume backup',
         failure: 'Create custom volume from backup',
-        run: (signal) => this.turns.run(volume, () => this.restore(caller, plan, file, signal)),
+        run: (signal) => this.locks.run(volume, () => this.restore(caller, plan, file, signal)),
       };
     });
   }
@@ -90,7 +90,7 @@ export class VolumeImportService {
   /** The same for a backup without snapshots whose content `fill` brings. */
   async createFrom(caller: Caller, { pool, name }: Target, backup: DescribedVolumeBackup, fill: Fill, signal: AbortSignal): Promise<void> {
     const plan = await this.store.read((view) => this.plan(view, caller, pool, backup, name));
-    await this.turns.run(plan.volume, () => {
+    await this.locks.run(plan.volume, () => {
       this.requireFree(caller, plan.volume);
       return this.make(caller, plan, signal, (to) => to.create(fill));
     });
@@ -147,7 +147,7 @@ export class VolumeImportService {
   ): Promise<void> {
     const key = this.store.readNow((view) => this.keyOf(view, caller, pool, name));
     const volume = { ...key, ...content, description: '', createdAt: new Date().toISOString() };
-    await this.turns.run(volume, async () => {
+    await this.locks.run(volume, async () => {
       this.requireFree(caller, volume);
       await this.make(caller, { volume, snapshots: [] }, signal, (to) =>
         to.create(async (_directory, disk) => {
@@ -253,7 +253,7 @@ export class VolumeImportService {
     };
   }
 
-  /** Creates the directories first and the rows last, under an intent. */
+  /** Creates the directories first and the rows last, under a journal record. */
   private async make(
     caller: Caller,
     { volume, snapshots }: Pick<ImportedVolume, 'volume' | 'snapshots'>,

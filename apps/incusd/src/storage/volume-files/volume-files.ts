@@ -21,7 +21,7 @@ export class VolumeFiles implements FileTrees {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @EventHubOf private readonly events: EventHub,
   ) {}
 
@@ -37,7 +37,7 @@ export class VolumeFiles implements FileTrees {
     });
     if (this.daemonVolumes.uses(volume)) throw invalid('The volume is used by Incus itself');
     if (volume.contentType !== 'filesystem') throw invalid(`Custom volumes of content type ${quote(volume.contentType)} have no files`);
-    await this.turns.beforeUse(volume);
+    await this.locks.beforeUse(volume);
     const { driver, spec } = this.mounts.usable(pool);
     const ref = refOf(volume);
     return {

@@ -69,7 +69,7 @@ export class VolumeSinkService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(Migrations) private readonly migrations: Migrations,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
@@ -112,7 +112,7 @@ export class VolumeSinkService {
       dialled,
       failure: 'Error transferring storage volume',
       receive: (peer, running, signal) =>
-        this.turns.run(target, () =>
+        this.locks.run(target, () =>
           existing === undefined ? this.receiveNew(take, peer, running, signal) : this.receiveAgain(take, peer, running, signal),
         ),
     });

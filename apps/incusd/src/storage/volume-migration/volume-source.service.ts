@@ -48,7 +48,7 @@ export class VolumeSourceService {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(Migrations) private readonly migrations: Migrations,
     @Inject(VolumeDeparture) private readonly departure: VolumeDeparture,
   ) {}
@@ -77,7 +77,7 @@ export class VolumeSourceService {
       // No snapshot may be created or deleted until this ends.
       send: (peer, running, signal) => {
         const send = (): Promise<void> => this.send(sent, wish, peer, running, signal);
-        return wish.departs === true ? this.departure.run(sent.volume, send) : this.turns.run(sent.volume, send, { onlyReads: true });
+        return wish.departs === true ? this.departure.run(sent.volume, send) : this.locks.run(sent.volume, send, { onlyReads: true });
       },
     });
   }
@@ -126,7 +126,7 @@ export class VolumeSourceService {
     return { ...described, volume_snapshots: await Promise.all(snapshots) };
   }
 
-  /** The volume may have been changed or renamed while this request waited for its turn. */
+  /** The volume may have been changed or renamed while this request waited for the lock. */
   private current({ volume, snapshot }: Sent): Sent {
     return this.store.readNow((view) => {
       const found = findVolumeById(view, volume.id);

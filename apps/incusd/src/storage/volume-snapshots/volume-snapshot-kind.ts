@@ -42,7 +42,7 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(VolumeLocks) private readonly turns: VolumeLocks,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
   ) {}
 
@@ -74,7 +74,7 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
 
   async exclusive<T>(volume: StorageVolumeRecord, work: (now: StorageVolumeRecord) => Promise<T>, { onlyReads = true } = {}): Promise<T> {
     this.mounts.usable(volume.pool);
-    return this.turns.run(volume, () => work(this.store.readNow((view) => this.owner(view, volume.id))), { onlyReads });
+    return this.locks.run(volume, () => work(this.store.readNow((view) => this.owner(view, volume.id))), { onlyReads });
   }
 
   /** Incus checks these names like pool names. We also refuse names that are invalid in a path. */

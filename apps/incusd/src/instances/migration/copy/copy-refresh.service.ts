@@ -47,16 +47,18 @@ export class CopyRefresh {
       project: existing.project,
       resources: resourcesOf(existing),
       run: (_operation, signal) =>
-        this.inTurns(source.instance.id, existing.id, () => this.carryOut(caller, post, existing.id, this.copier.current(source), signal)),
+        this.withLocks(source.instance.id, existing.id, () =>
+          this.carryOut(caller, post, existing.id, this.copier.current(source), signal),
+        ),
     });
   }
 
-  /** Takes the turns of both instances in the order of their IDs, so that two opposite refreshes cannot deadlock. */
-  private inTurns(source: number, target: number, work: () => Promise<void>): Promise<void> {
-    const turn = (id: number, inner: () => Promise<void>): Promise<void> =>
+  /** Takes the locks of both instances in the order of their IDs, so that two opposite refreshes cannot deadlock. */
+  private withLocks(source: number, target: number, work: () => Promise<void>): Promise<void> {
+    const lock = (id: number, inner: () => Promise<void>): Promise<void> =>
       this.runtime.exclusive(id, id === source ? 'snapshot' : 'restore', inner);
     const [first, second] = source < target ? [source, target] : [target, source];
-    return turn(first, () => turn(second, work));
+    return lock(first, () => lock(second, work));
   }
 
   private async carryOut(caller: Caller, post: InstancesPost, id: number, source: CopySource, signal: AbortSignal): Promise<void> {

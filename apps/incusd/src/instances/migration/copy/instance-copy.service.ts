@@ -54,7 +54,7 @@ export class InstanceCopyService {
     });
   }
 
-  /** Must be called inside the source's turn. */
+  /** Must be called while holding the source's lock. */
   private async carryOut(caller: Caller, post: InstancesPost, plan: CopyPlan, signal: AbortSignal): Promise<void> {
     const { instance, volume, nics } = plan;
     const source = this.copier.current(plan.source);

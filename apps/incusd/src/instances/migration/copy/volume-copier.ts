@@ -27,7 +27,7 @@ import type { Arrivals } from '../../../storage/dependents/dependent-arrivals.js
 import { DependentCopies, planDependentCopies } from '../../../storage/dependents/dependent-copies.js';
 import type { DependentOwner } from '@incus/db/repositories/storage/dependent-volumes.js';
 
-/** What is copied from a source, read inside the source's turn. */
+/** What is copied from a source, read while holding the source's lock. */
 export interface VolumeCopy {
   readonly source: CopySource;
   /** Names of the source's snapshots, oldest first. */
@@ -38,7 +38,7 @@ export interface VolumeCopy {
   readonly isDiskLater?: boolean;
 }
 
-/** Copies instance volumes within this member. Every method must be called inside the source's turn. */
+/** Copies instance volumes within this member. Every method must be called while holding the source's lock. */
 @Injectable()
 export class VolumeCopier {
   constructor(
@@ -50,7 +50,7 @@ export class VolumeCopier {
     @Inject(DependentCopies) private readonly dependentCopies: DependentCopies,
   ) {}
 
-  /** Reads the source again: it may have been renamed or changed during the wait for its turn. */
+  /** Reads the source again: it may have been renamed or changed during the wait for the lock. */
   current({ instance, snapshot }: CopySource): CopySource {
     return this.store.readNow((view) => {
       const found = findInstanceById(view, instance.id);

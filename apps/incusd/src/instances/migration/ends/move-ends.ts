@@ -127,9 +127,9 @@ export class MoveEnds {
     if (instance === undefined || !isHere) {
       await driver.endLocally({ id, key: volume.key });
       if (this.runtime.isRunning(id)) this.runtime.stopped(id);
-      return this.volumes.settleLoan(volume, attached, false);
+      return this.volumes.concludeMigration(volume, attached, false);
     }
-    await this.volumes.settleLoan(this.specs.volumeOf(instance), attached, await driver.isFrozen({ id, key: volume.key }));
+    await this.volumes.concludeMigration(this.specs.volumeOf(instance), attached, await driver.isFrozen({ id, key: volume.key }));
     const wasBorrowed = end === 'arrival' && this.volumes.isExclusive(this.specs.volumeOf(instance));
     const handle = await driver.resumeLocally(this.specs.known(instance), { wasBorrowed });
     if (handle === undefined) return;

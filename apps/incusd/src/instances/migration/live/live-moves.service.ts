@@ -143,7 +143,7 @@ export class LiveMoves {
     return {
       changes: configChanges(instance.config, here.config),
       begin: async () => {
-        await this.volumes.settleLoan(volume, attachedVolumes(instance), true);
+        await this.volumes.concludeMigration(volume, attachedVolumes(instance), true);
         const handle = await resume({ wasBorrowed: this.volumes.isExclusive(volume) });
         this.runtime.arrive(instance.id);
         this.runtime.started(instance.id, handle, clock.nowMs(), spec);

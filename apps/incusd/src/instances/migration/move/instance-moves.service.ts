@@ -23,7 +23,7 @@ type MoveThroughCopy = (caller: Caller | undefined, id: number, target: NodeReco
  * Moves instances to another member, pool or project. Called on the member that has the instance.
  *
  * At any time an instance is complete on exactly one member, which its row names. The volume is copied, one transaction changes the
- * row, and then the old volume is removed. Both ends note their intent. After a failure or a crash, the row decides (`MoveEnds`).
+ * row, and then the old volume is removed. Both ends write a journal record. After a failure or a crash, the row decides (`MoveEnds`).
  */
 @Injectable()
 export class InstanceMoves implements InstanceMover {
@@ -64,7 +64,7 @@ export class InstanceMoves implements InstanceMover {
     if (copied?.wasRunning === true) await this.targetStart.startOrTakeBack(caller, copied.instance, target, signal, { refresh: true });
     if (copied !== undefined) return;
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
-      const instance = await this.checks.checkInTurn(given.id, target, options);
+      const instance = await this.checks.checkLocked(given.id, target, options);
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
       if (wasRunning) {
         await this.planner.validate(instance, target, options);

@@ -24,7 +24,7 @@ export class InstanceRelocator {
     @Inject(MoveCleanup) private readonly cleanup: MoveCleanup,
   ) {}
 
-  /** Must be called inside the instance's turn. */
+  /** Must be called while holding the instance's lock. */
   async relocate(
     caller: Caller | undefined,
     instance: InstanceRecord,

@@ -23,7 +23,7 @@ export class LocalMove {
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
   ) {}
 
-  /** Must be called inside the instance's turn. @returns The new spec of an instance that kept running. */
+  /** Must be called while holding the instance's lock. @returns The new spec of an instance that kept running. */
   async run(caller: Caller | undefined, planned: PlannedMove, signal: AbortSignal): Promise<InstanceSpec | undefined> {
     const { instance, plan, move, isLive, onProgress } = planned;
     let running: InstanceSpec | undefined;
@@ -51,7 +51,7 @@ export class LocalMove {
     } catch (error) {
       failure = error as Error;
     } finally {
-      // The departure goes first, because it resumes a paused VM. If one end fails, the other is still settled.
+      // The departure goes first, because it resumes a paused VM. If one end fails, the other is still concluded.
       const departure = this.ends.conclude(ends[0]);
       const arrival = departure.catch(() => undefined).then(() => this.ends.conclude(ends[1]));
       [, belongsThere] = await Promise.all([departure, arrival]);

@@ -17,7 +17,7 @@ interface SourceLink {
   readonly signal: AbortSignal;
   /** Undefined unless the VM is migrated live. */
   readonly live: ReturnType<LiveConnections['expect']> | undefined;
-  /** Called when the source is no longer needed, before the move is settled. */
+  /** Called when the source is no longer needed, before the move is concluded. */
   readonly release: () => void;
 }
 
@@ -56,7 +56,7 @@ export class MoveArrival {
         () => false,
       );
       const isCommitted = await Promise.race([told, isHere.then(() => true)]).finally(stop);
-      // The VM is paused until here, so it resumes before the move is settled.
+      // The VM is paused until here, so it resumes before the move is concluded.
       if (isCommitted) await arrival?.begin();
     } finally {
       release();

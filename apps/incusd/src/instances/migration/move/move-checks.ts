@@ -61,8 +61,8 @@ export class MoveChecks {
     if (!this.peers.isReachable(target)) throw invalid('Target cluster member is offline');
   }
 
-  /** Repeats the checks inside the instance's turn. @returns The instance as it is now. */
-  async checkInTurn(id: number, target: NodeRecord, options: MoveOptions): Promise<InstanceRecord> {
+  /** Repeats the checks while holding the instance's lock. @returns The instance as it is now. */
+  async checkLocked(id: number, target: NodeRecord, options: MoveOptions): Promise<InstanceRecord> {
     const instance = await this.current(id);
     this.checkTarget(instance, target, options);
     // A volume that members share stays in place.

@@ -30,7 +30,7 @@ export class MoveDeparture {
   ) {}
 
   /**
-   * Must be called inside the instance's turn. Resolves when the rows say that the instance is on the target.
+   * Must be called while holding the instance's lock. Resolves when the rows say that the instance is on the target.
    * @returns why a VM on a shared pool did not resume there
    */
   async run(caller: Caller | undefined, planned: PlannedMove, signal: AbortSignal): Promise<Fault | undefined> {

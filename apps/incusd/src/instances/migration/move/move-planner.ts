@@ -72,7 +72,7 @@ export class MovePlanner {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** Must be called inside the instance's turn. @throws Fault */
+  /** Must be called while holding the instance's lock. @throws Fault */
   async plan(instance: InstanceRecord, target: NodeRecord, options: MoveOptions): Promise<PlannedMove> {
     const wanted = await this.validate(instance, target, options);
     const move: InstanceMove = { instanceId: instance.id, targetNodeId: target.id, token: randomUUID() };

@@ -31,7 +31,7 @@ export class MovePreviews {
   async effects(caller: Caller, id: number, member: string, options: MoveOptions): Promise<ChangeEffect[]> {
     const target = await this.checks.member(member);
     const carried = await this.carried(id, target, options);
-    const instance = await this.checks.checkInTurn(id, target, options);
+    const instance = await this.checks.checkLocked(id, target, options);
     const { to, dependents } = await this.planner.validate(instance, target, { ...options, withVolumes: carried !== undefined });
     this.store.readNow((view) => demandDependentMoves(view, caller, dependents));
     const isRestarted = this.runtime.isRunning(id) && options.whileRunning !== 'live';

@@ -20,7 +20,7 @@ export class MoveRestarts {
     @Log private readonly log: Log,
   ) {}
 
-  /** Kills the guest after `boot.host_shutdown_timeout`. Must be called inside the instance's turn. */
+  /** Kills the guest after `boot.host_shutdown_timeout`. Must be called while holding the instance's lock. */
   async stop(instance: InstanceRecord): Promise<void> {
     const timeoutMs = hostShutdownMs(instance);
     if (timeoutMs > 0) {
@@ -31,7 +31,7 @@ export class MoveRestarts {
     if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL);
   }
 
-  /** Must be called inside the instance's turn. */
+  /** Must be called while holding the instance's lock. */
   async startHere(caller: Caller | undefined, id: number, signal: AbortSignal): Promise<void> {
     await this.restarts.startAfterFailure(caller, await this.checks.current(id), signal);
   }

@@ -48,7 +48,7 @@ export interface ArrivingSnapshot {
 
 /**
  * Gives an instance the current files and snapshots of a source, and the configuration of its plan. As in a snapshot restore, the old files are
- * kept until the rows are committed. `clear` and `replace` must be called inside the instance's turn.
+ * kept until the rows are committed. `clear` and `replace` must be called while holding the instance's lock.
  */
 @Injectable()
 export class InstanceRefresh {

@@ -68,7 +68,7 @@ export class MigrationSourceService {
     });
   }
 
-  /** Must be called inside the instance's turn. Snapshots and files go first, then QEMU sends disk and memory. */
+  /** Must be called while holding the instance's lock. Snapshots and files go first, then QEMU sends disk and memory. */
   private async sendLive(
     sent: SentInstance,
     options: SourceOptions,
@@ -100,7 +100,7 @@ export class MigrationSourceService {
     }
   }
 
-  /** Must be called inside the instance's turn. */
+  /** Must be called while holding the instance's lock. */
   private async send(
     caller: Caller,
     sent: SentInstance,

@@ -32,7 +32,7 @@ import type { RootVolume } from '../../../changes/records.js';
  * Both ends of the live migration of a VM between servers that share no database. On the control connection:
  *
  * 1. The target says that it has everything. The VM is paused at both ends.
- * 2. The source notes that the VM is no longer its own, and releases it. Until then every failure resumes it at the source.
+ * 2. The source records that the VM is no longer its own, and releases it. Until then every failure resumes it at the source.
  * 3. The target resumes the VM and says so, or ends its QEMU and reports the failure.
  *
  * After 2 the source resumes only on that report: without one the VM may run at the target. The target never resumes without 2.
@@ -53,7 +53,8 @@ export class ServerHandover {
   }
 
   /**
-   * Sends disk and memory, after the rest of the volume. Must be called inside the instance's turn. On success the VM is stopped here.
+   * Sends disk and memory, after the rest of the volume. Must be called while holding the instance's lock. On success the VM
+   * is stopped here.
    * @param arrived Settles with the target's first report.
    */
   async send(

@@ -48,7 +48,7 @@ export class SourceOffers {
     };
   }
 
-  /** Reads the source again: it may have been renamed or changed during the wait for its turn. */
+  /** Reads the source again: it may have been renamed or changed during the wait for the lock. */
   current({ instance, snapshot }: SentInstance): SentInstance {
     return this.store.readNow((view) => {
       const found = findInstanceById(view, instance.id);
