@@ -73,6 +73,12 @@ export class MemberCopies {
         certificate: this.certificate.certificate,
       },
     };
-    return this.sinks.begin(caller, arrival, found.snapshot === undefined ? known : { ...known, outdated: from.devices });
+    try {
+      return await this.sinks.begin(caller, arrival, found.snapshot === undefined ? known : { ...known, outdated: from.devices });
+    } catch (error) {
+      // Otherwise the source waits for a connection until its timeout.
+      await Promise.allSettled([this.peers.ask(node, { method: 'DELETE', path: `/1.0/operations/${begun.id}` }, reader)]);
+      throw error;
+    }
   }
 }
