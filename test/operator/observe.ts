@@ -87,8 +87,8 @@ function instanceOf(listed: ListedInstance, world: World, markers: Markers): Ins
   const { project, name, type, location: member, status } = listed;
   const pool = Object.values(listed.expanded_devices).find(({ path }) => path === '/')?.['pool'] ?? NOTHING;
   const place = { project, name, type, member, pool };
-  const contentOf = ({ devices, profiles, config }: Configured, marker: string): Snapshot => {
-    const found: Snapshot = { marker, note: config['user.note'] ?? '', profiles, disks: {}, nics: {}, dependents: {} };
+  const contentOf = ({ devices, config }: Configured, marker: string): Snapshot => {
+    const found: Snapshot = { marker, note: config['user.note'] ?? '', disks: {}, nics: {}, dependents: {} };
     for (const [device, { source, network, dependent, pool = '' }] of Object.entries(devices)) {
       const key = volumeKey({ project, member, pool, name: source ?? '' });
       if (source !== undefined) found.disks[device] = key in world.volumes ? key : NOTHING;
@@ -98,5 +98,12 @@ function instanceOf(listed: ListedInstance, world: World, markers: Markers): Ins
     return found;
   };
   const snapshots = Object.fromEntries((listed.snapshots ?? []).map((one) => [one.name, contentOf(one, markers.read(place, one.name))]));
-  return { ...place, status, ...contentOf(listed, markers.read(place)), snapshots, hints: hintsOf(listed, `/instances/${name}`) };
+  return {
+    ...place,
+    status,
+    profiles: listed.profiles,
+    ...contentOf(listed, markers.read(place)),
+    snapshots,
+    hints: hintsOf(listed, `/instances/${name}`),
+  };
 }

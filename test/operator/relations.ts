@@ -2,7 +2,6 @@
 import {
   add,
   type Archive,
-  type Snapshot,
   type Devices,
   get,
   type Instance,
@@ -59,16 +58,13 @@ export const savedInstancesOf = ({ instanceExports, instanceBackups }: Archive):
   ...Object.values(instanceBackups),
 ];
 
-/** In these instances and in their snapshots. */
-export function replaceProfile(instances: readonly Instance[], from: string, to: readonly string[]): void {
-  for (const instance of instances)
-    for (const one of [instance, ...Object.values(instance.snapshots)])
-      one.profiles = one.profiles.flatMap((name) => (name === from ? to : name));
+export function replaceProfile(instances: readonly Instance[], from: string, to: string): void {
+  for (const instance of instances) instance.profiles = instance.profiles.map((name) => (name === from ? to : name));
 }
 
 /** An export or backup follows a profile until that is deleted. From then on it takes any profile of that name. */
 export const DELETED = ' (deleted)';
-export const profileNamesOf = ({ profiles }: Snapshot): string[] => profiles.map((profile) => profile.replace(DELETED, ''));
+export const profileNamesOf = ({ profiles }: Instance): string[] => profiles.map((profile) => profile.replace(DELETED, ''));
 
 /** The devices of all instances and snapshots follow a volume or a network. */
 export function follow(world: World, kind: keyof Devices, from: string, to: string): void {

@@ -28,7 +28,6 @@ export interface Snapshot extends Devices {
   marker: string;
   /** The key `user.note`, which stands for all configuration. */
   note: string;
-  profiles: string[];
   /** The disks whose volumes are dependent. */
   dependents: Record<string, true>;
 }
@@ -56,6 +55,8 @@ export interface Place {
 export interface Instance extends Snapshot, Place {
   type: 'container' | 'virtual-machine';
   status: string;
+  /** Its snapshots have none of their own. */
+  profiles: string[];
   snapshots: Record<string, Snapshot>;
   hints: Hints;
 }

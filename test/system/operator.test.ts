@@ -3,11 +3,9 @@ import { Operator } from '../operator/operator.js';
 
 /** The seed is fixed, so that a failure comes from the change under test. `npm run test:operator` searches with fresh seeds. */
 const SEED = 21;
-/** They meet the known problems of moves and copies. */
-const WITHOUT = ['refresh', 'move a volume to a pool', 'move a volume to a project', 'move a volume to a member'];
 
 test('60 random commands do what the model predicts, and then everything can be restored and deleted', async () => {
-  const { succeeded, findings } = await new Operator({ seed: SEED, steps: 60, without: WITHOUT, pairs: 0, kills: 0, silences: 0 }).run();
+  const { succeeded, findings } = await new Operator({ seed: SEED, steps: 60, without: [], pairs: 0, kills: 0, silences: 0 }).run();
   expect(findings.join('\n\n')).toBe('');
   expect(succeeded.length).toBeGreaterThan(30);
 }, 600_000);

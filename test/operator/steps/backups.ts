@@ -2,7 +2,7 @@
 import { isInService, putInstance, putVolume } from '../relations.js';
 import { add, get, type Instance, instanceKey, type Place, REPOSITORY, requireThat, take, type World } from '../world.js';
 import { copyOf } from './copies.js';
-import { lacksProfile, withPresentProfiles } from './exports.js';
+import { lacksProfile, restored } from './exports.js';
 import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
 
 const nameOfVolume = ({ project, pool, name }: Place): string => `${project}/${pool}/${name}`;
@@ -33,7 +33,7 @@ export const restoreInstanceBackup = (saved: Instance, place: Place): Step => ({
   command: `backup restore ${REPOSITORY} ${saved.name} ${place.name} ${restoringTo(place)} ${inProject(saved)}`,
   effect(world, archive) {
     requireRepository(world);
-    putInstance(world, withPresentProfiles(world, copyOf(get(archive.instanceBackups, instanceKey(saved)), place)));
+    putInstance(world, restored(get(archive.instanceBackups, instanceKey(saved)), place));
   },
   mayFail: (world) => lacksProfile(world, saved) || !isInService(world, place.member),
 });

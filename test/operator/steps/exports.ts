@@ -10,12 +10,8 @@ export const newFile = (choice: Choice): string => `exports/${choice.name('', 1e
 export const lacksProfile = (world: World, instance: Instance): boolean =>
   profileNamesOf(instance).some((profile) => profile !== 'default' && !(profile in world.profiles));
 
-/** The snapshots of a restored instance keep the profiles that still exist. */
-export function withPresentProfiles(world: World, instance: Instance): Instance {
-  for (const one of [instance, ...Object.values(instance.snapshots)])
-    one.profiles = profileNamesOf(one).filter((profile) => profile === 'default' || profile in world.profiles);
-  return instance;
-}
+/** The instance that an export or backup becomes. */
+export const restored = (saved: Instance, place: Place): Instance => copyOf(saved, { ...place, profiles: profileNamesOf(saved) });
 
 export const importInstance = (file: string, saved: SavedInstance, place: Place): Step => ({
   command: `import ${file} ${place.name} --storage ${place.pool} ${namingFlags(saved.instance, place.name)} ${inProject(place)}`,
@@ -23,7 +19,7 @@ export const importInstance = (file: string, saved: SavedInstance, place: Place)
   effect(world, archive, seen) {
     const { instance, volumes } = get(archive.instanceExports, file);
     const { member } = seen.instances[instanceKey(place)] ?? place;
-    const copy = withPresentProfiles(world, copyOf(instance, { ...place, member }));
+    const copy = restored(instance, { ...place, member });
     putInstance(world, copy);
     copyDependents(world, copy, volumes, saved.instance, { pool: place.pool });
   },

@@ -13,8 +13,8 @@ export const deleteProfile = (name: string): Step => ({
   effect(world, archive) {
     requireThat(!Object.values(world.instances).some(({ profiles }) => profiles.includes(name)), 'an unused profile');
     take(world.profiles, name);
-    replaceProfile(Object.values(world.instances), name, []);
-    replaceProfile(savedInstancesOf(archive), name, [`${name}${DELETED}`]);
+
+    replaceProfile(savedInstancesOf(archive), name, `${name}${DELETED}`);
   },
 });
 
@@ -39,7 +39,7 @@ export const SETTING_STEPS: Record<string, StepKind> = {
         effect(world, archive) {
           add(world.profiles, to, get(world.profiles, from));
           take(world.profiles, from);
-          replaceProfile([...Object.values(world.instances), ...savedInstancesOf(archive)], from, [to]);
+          replaceProfile([...Object.values(world.instances), ...savedInstancesOf(archive)], from, to);
         },
       };
     },

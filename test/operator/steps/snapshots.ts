@@ -76,8 +76,8 @@ export const SNAPSHOT_STEPS: Record<string, StepKind> = {
         command: `snapshot create ${place.name} ${snapshot} ${inProject(place)}`,
         effect(world) {
           const instance = get(world.instances, key);
-          const { marker, note, profiles, disks, nics, dependents } = instance;
-          add(instance.snapshots, snapshot, structuredClone({ marker, note, profiles, disks, nics, dependents }));
+          const { marker, note, disks, nics, dependents } = instance;
+          add(instance.snapshots, snapshot, structuredClone({ marker, note, disks, nics, dependents }));
           for (const volume of Object.values(dependentsOf(world, instance))) add(volume.snapshots, snapshot, volume.marker);
         },
       };
