@@ -11,6 +11,7 @@ import { REPLICATION_STEPS } from './replication.js';
 import { SETTING_STEPS } from './settings.js';
 import { SNAPSHOT_STEPS } from './snapshots.js';
 import type { StepKind } from './step.js';
+import { emptyArchive, Impossible, type World } from '../world.js';
 import { VOLUME_STEPS } from './volumes.js';
 
 const CHANGES: Record<string, StepKind> = {
@@ -26,7 +27,17 @@ export const STEP_KINDS: Record<string, StepKind> = {
     weight: 3,
     choose(choice) {
       const [, kind] = choice.of(Object.entries(CHANGES).filter(([name]) => WITH_DRY_RUN.includes(name)));
-      return { command: `${kind.choose(choice).command} --dry-run`, effect: () => undefined, mayFail: () => true };
+      const real = kind.choose(choice);
+      const isRefused = (world: World): boolean => {
+        try {
+          real.effect(structuredClone(world), emptyArchive(), world);
+          return real.mayFail?.(world) === true;
+        } catch (error) {
+          if (error instanceof Impossible) return true;
+          throw error;
+        }
+      };
+      return { command: `${real.command} --dry-run`, effect: () => undefined, mayFail: isRefused };
     },
   },
 };

@@ -50,6 +50,7 @@ test('the plans of a stopped instance name its snapshots, exports and volumes', 
     ...['delete volume pool/db', 'keep volume pool/photos'],
   ]);
   expect(await plan(WEB, { action: 'restore', snapshot: 's' })).toEqual(['replace instance web', 'replace volume pool/db']);
+  expect(await plan(WEB, { action: 'move', move: { migration: true, pool: 'none' } })).toBe('Storage pool not found');
   expect(await plan(WEB, { action: 'move', move: { name: 'www' } })).toEqual(['move instance web']);
   expect(await plan(WEB, { action: 'move', move: { migration: true, pool: 'other', instance_only: true } })).toContain(
     'without its snapshots',

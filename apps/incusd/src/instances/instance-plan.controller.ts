@@ -24,7 +24,7 @@ export class InstancePlanController {
   ) {}
 
   @Post(':name/x-plan')
-  async plan(
+  async dryRun(
     @CallerOf caller: Caller,
     @PathName('name') name: string,
     @QueryOf query: URLSearchParams,

@@ -59,18 +59,22 @@ async function checkExists({ client, remote, name }: Resource): Promise<void> {
  */
 export async function deleteInstance(client: IncusClient, name: string, force: boolean, evenProtected = false): Promise<void> {
   const { value: instance } = await client.get<Instance>(path`/1.0/instances/${name}`);
+  const isProtected = isTrue(instance.expanded_config?.['security.protection.delete']);
+  const failure = `Failed deleting instance ${quoted(name)} in project ${quoted(client.project || 'default')}`;
   if (instance.status_code !== 0 && instance.status_code !== StatusCode.Stopped) {
     if (!force) throw new Error('The instance is currently running, stop it first or pass --force');
+    // The deletion would be refused after the stop.
+    if (!evenProtected && !instance.ephemeral && isProtected) throw new Error(`${failure}: Instance is protected`);
     await stopForcefully(client, name);
     if (instance.ephemeral) return; // stopping it deleted it
   }
-  if (evenProtected && isTrue(instance.expanded_config?.['security.protection.delete'])) {
+  if (evenProtected && isProtected) {
     await liftProtection(client, name);
   }
   try {
     await (await client.operation('DELETE', path`/1.0/instances/${name}`)).wait();
   } catch (error) {
-    throw new Error(`Failed deleting instance ${quoted(name)} in project ${quoted(client.project || 'default')}: ${messageOf(error)}`, {
+    throw new Error(`${failure}: ${messageOf(error)}`, {
       cause: error,
     });
   }

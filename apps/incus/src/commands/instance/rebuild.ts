@@ -8,7 +8,7 @@ import { path } from '@incus/client/incus-client.js';
 import type { ImageUpdate } from '@incus/api/images/image-updates.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
-import { dryRun, printPlan } from '../transfer/dry-run.js';
+import { dryRun, printPlan, requirePossible } from '../transfer/dry-run.js';
 import { boolFlag, listFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
@@ -65,11 +65,15 @@ Such an update is refused if it would delete the data in a VOLUME of an OCI imag
         if (!messageOf(error).endsWith('Instance must be stopped to be rebuilt')) throw error;
       }
     }
-    const restart = flags.force && !flags['dry-run'] && current.status_code === StatusCode.Running;
-    if (restart && isTrue(current.expanded_config?.['security.protection.start']))
-      throw new Error('Instance has startup protection enabled');
+    const stops = flags.force && current.status_code === StatusCode.Running;
+    if (stops && isTrue(current.expanded_config?.['security.protection.start'])) throw new Error('Instance has startup protection enabled');
+    if (stops && current.ephemeral)
+      throw new Error(`Instance "${target.name}" is ephemeral, so the stop before its rebuild would delete it`);
+    const restart = stops && !flags['dry-run'];
+    const empty = { source: { type: 'none', certificate: '', allow_inconsistent: false } } as const;
+    if (restart) await requirePossible(client, path`/1.0/instances/${target.name}`, { action: 'rebuild', force: true, rebuild: empty });
     if (restart) await setState(cli, client, target.name, { action: 'stop', timeout: 0, force: true, stateful: false });
-    if (named === undefined) await send({ source: { type: 'none', certificate: '', allow_inconsistent: false } });
+    if (named === undefined) await send(empty);
     else await rebuildFrom(cli, client, { ...target, send }, named, current);
     if (restart) await setState(cli, client, target.name, { action: 'start', timeout: 0, force: false, stateful: false });
   },

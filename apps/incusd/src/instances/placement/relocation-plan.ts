@@ -20,6 +20,7 @@ import { planDependentMoves } from '../../storage/dependents/dependent-moves.js'
 import { refuseDependentDisks } from '../../storage/core/dependent-rules.js';
 import type { VolumeMovePlan } from '../../storage/volume-copies/volume-move-planner.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 
 /** What a move changes about an instance. Undefined fields stay as they are. */
 export interface Changes {
@@ -67,6 +68,7 @@ export function planRelocation(
   const name = changes.name ?? instance.name;
   const isElsewhere = project.name !== instance.project || name !== instance.name;
   if (isElsewhere && findInstance(view, project.name, name) !== undefined) throw conflict(`Instance "${name}" already exists`);
+  if (changes.pool !== undefined) getStoragePool(view, changes.nodeId, changes.pool);
   if (changes.pool !== undefined && changes.pool === from.pool)
     throw new Fault('internal', 'Requested storage pool is the same as current pool');
   const profileProject = effectiveProject(view, project.name, 'profiles');

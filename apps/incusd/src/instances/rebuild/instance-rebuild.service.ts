@@ -71,6 +71,8 @@ export class InstanceRebuildService {
     const isRunning = this.runtime.isRunning(instance.id);
     if (isUpdate || !stopsFirst) this.requireRebuildable(instance, { isUpdate, discarded });
     if (isRunning) refuseProtectedStart(instance);
+    if (isRunning && !isUpdate && instance.ephemeral)
+      throw invalid(`Instance "${instance.name}" is ephemeral, so the stop before its rebuild would delete it`);
     requireImageType(instance, image);
     if (!isUpdate) this.planner.refuseSnapshots(instance);
     return withRestart(instance, isRunning, this.writer.effects(caller, instance));

@@ -24,6 +24,7 @@ import { rootVolumeOf } from '../core/root-volume.js';
 import { instanceById } from './instance-by-id.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { effect } from '../../changes/participant.js';
+import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
 
 /** Renames a stopped instance with its volume, backups and DNS names. */
 @Injectable()
@@ -34,6 +35,7 @@ export class InstanceRenameService {
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Inject(ExportFiles) private readonly backups: ExportFiles,
+    @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
   /** @throws Fault before the operation is created */
@@ -44,8 +46,9 @@ export class InstanceRenameService {
   }
 
   /** @throws Fault as the rename would */
-  plan(caller: Caller, instance: InstanceRecord, post: InstancePost): ChangeEffect[] {
+  async plan(caller: Caller, instance: InstanceRecord, post: InstancePost): Promise<ChangeEffect[]> {
     this.check(instance, post);
+    await this.foreign.check(rootVolumeOf(instance), { action: 'rename' });
     const others = this.changes.effectsOf({ kind: 'instance', action: 'rename', object: instance, caller, newName: post.name });
     return [effect('move', 'instance', instance.name, `to name "${post.name}"`), ...others];
   }

@@ -25,7 +25,7 @@ export class VolumePlanController {
   ) {}
 
   @Post(':type/:volume/x-plan')
-  async plan(
+  async dryRun(
     @CallerOf caller: Caller,
     @VolumeOfPath volume: NamedVolume,
     @Json(VolumePlanPostSchema) post: VolumePlanPost,

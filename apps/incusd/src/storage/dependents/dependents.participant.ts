@@ -35,4 +35,6 @@ export const dependentVolumes = (removal: DependentRemoval, restores: DependentR
 });
 
 const listed = (what: ChangeEffect['effect'], dependents: readonly Dependent[]): ChangeEffect[] =>
-  dependents.map(({ device, volume }) => effect(what, 'volume', shownVolume(volume), `dependent disk "${device}", with its snapshots`));
+  dependents.map(({ device, volume }) =>
+    effect(what, 'volume', shownVolume(volume), `dependent disk "${device}"${what === 'delete' ? ', with its snapshots' : ''}`),
+  );

@@ -43,7 +43,9 @@ export class VolumeMoveService {
   }
 
   async plan(caller: Caller, named: NamedVolume, post: StorageVolumePost): Promise<ChangeEffect[]> {
-    return this.planner.effects(caller, await this.planner.plan(caller, named, post));
+    const plan = await this.planner.plan(caller, named, post);
+    await this.foreign.check(plan.from, { action: plan.from.pool === plan.to.pool ? 'rename' : 'move' });
+    return this.planner.effects(caller, plan);
   }
 
   /** Waits for exports that are being made: their files are named after the volume, too. */

@@ -20,13 +20,18 @@ export class VolumeDeparture {
     @ForeignObjects private readonly foreign: ForeignObjects,
   ) {}
 
+  /** Also before the operation begins: the target cannot read a refusal that comes in place of the offer. @throws Fault */
+  async check(volume: StorageVolumeRecord): Promise<void> {
+    if (this.daemonVolumes.isExactly(volume)) throw invalid(`Volume ${quote(volume.name)} is used by Incus itself and cannot be moved`);
+    await this.foreign.check(volume, { action: 'move' });
+  }
+
   /** @param send Ends when the target has reported its outcome. */
   run(volume: StorageVolumeRecord, send: () => Promise<void>): Promise<void> {
     const locked = async (): Promise<void> => {
       if ((await this.store.read((view) => findStorageVolume(view, volume)))?.id !== volume.id)
         throw conflict('The volume was changed during the request; try again');
-      if (this.daemonVolumes.isExactly(volume)) throw invalid(`Volume ${quote(volume.name)} is used by Incus itself and cannot be moved`);
-      await this.foreign.check(volume, { action: 'move' });
+      await this.check(volume);
       await this.changes.run([{ removes: [{ kind: 'volume-creation', volume }] }], () => this.handOver(volume, send));
     };
     return this.locks.run(volume, locked, { urgent: 'move' });

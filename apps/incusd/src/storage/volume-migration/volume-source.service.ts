@@ -69,6 +69,7 @@ export class VolumeSourceService {
       snapshotName === undefined
         ? { storage_volumes: [link(caller.project, ...address)] }
         : { storage_volume_snapshots: [link(caller.project, ...address, 'snapshots', snapshotName)] };
+    if (wish.departs === true) await this.departure.check(sent.volume);
     return this.migrations.send(caller, {
       description: 'Migrating storage volume',
       project: caller.project,

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, notFound } from '@incus/base/fault.js';
+import { Fault, notFound, conflict } from '@incus/base/fault.js';
 import type { InstancePost, InstancesPost } from '@incus/api/instances/instance.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
@@ -38,6 +38,9 @@ export class MemberCopies {
     const found = this.store.readNow((view) => findSource(view, source));
     const { instance } = found;
     if (instance.nodeId === this.thisMember.id) return undefined;
+    // Otherwise a rename of the source could free the name during this request.
+    if (post.source.refresh !== true && post.name === parent && caller.project === project)
+      throw conflict(`Instance "${parent}" already exists`);
     const node = this.peers.find(instance.nodeId);
     if (node === undefined) throw notFound('Cluster member not found');
     const from = found.snapshot ?? instance;

@@ -39,7 +39,8 @@ export class MovePreviews {
     const onMember = target.id === instance.nodeId ? '' : ` on member "${target.name}"`;
     return withRestart(instance, isRestarted, [
       effect('move', 'instance', instance.name, `to "${to.name}" in project "${to.project}" and pool "${to.pool}"${onMember}`),
-      ...(carried ?? dependents.map(({ from }) => from)).map((volume) => effect('move', 'volume', shownVolume(volume))),
+      ...(carried ?? []).map((volume) => effect('move', 'volume', shownVolume(volume), 'with its snapshots')),
+      ...dependents.map((one) => effect('move', 'volume', shownVolume(one.from), `to ${shownVolume(one.to)}, with its snapshots`)),
       ...this.changes.effectsOf(moveOf(caller, instance, { ...to, nodeId: target.id }, options.instanceOnly !== true)),
     ]);
   }
