@@ -1,5 +1,5 @@
 /** Markers are written and read in the directories of the pools, so that the daemon cannot vouch for itself. */
-import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, futimesSync, mkdirSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isReplicaName } from '@incus/drivers/storage/layout/replica-names.js';
 import { BLANK, MEMBERS, type Place, POOLS, type World } from './world.js';
@@ -47,6 +47,9 @@ export class Markers {
       mkdirSync(dirname(path), { recursive: true });
       const file = openSync(path, existsSync(path) ? 'r+' : 'w');
       writeSync(file, holder.marker.padEnd(MARKER_BYTES, '\0'));
+      // rsync takes files of the same size and time for equal, and the kernel gives all writes of one tick the same time.
+      const seconds = Date.now() / 1000 + (this.written % 100) / 1e5;
+      futimesSync(file, seconds, seconds);
       closeSync(file);
     }
   }

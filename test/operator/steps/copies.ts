@@ -1,6 +1,6 @@
 /** Copies of instances. */
 import { dependentsOf, isBroken, isDependent, isInService, putInstance, putVolume, stopped } from '../relations.js';
-import { ANY, get, type Instance, instanceKey, isEmpty, type Place, requireThat, type Volume, volumeKey, type World } from '../world.js';
+import { ANY, get, type Instance, instanceKey, isEmpty, requireThat, type Volume, volumeKey, type World } from '../world.js';
 import { isStopped } from './instances.js';
 import { inProject, type StepKind } from './step.js';
 
@@ -19,11 +19,11 @@ export const namingFlags = ({ dependents }: Instance, name: string): string =>
     .join(' ');
 
 /** Creates these volumes for the disks of a copy. @param named The instance for which {@link namingFlags} was called. */
-export function copyDependents(world: World, copy: Instance, volumes: Record<string, Volume>, named: Instance, to: Partial<Place>): void {
+export function copyDependents(world: World, copy: Instance, volumes: Record<string, Volume>, named: Instance): void {
   for (const [disk, source] of Object.entries(volumes)) {
     const name = disk in named.dependents ? `${copy.name}-${disk}` : source.name;
     const snapshots = isEmpty(copy.snapshots) ? {} : source.snapshots;
-    const volume = { ...source, ...to, name, project: copy.project, member: copy.member, snapshots };
+    const volume = { ...source, name, project: copy.project, member: copy.member, snapshots };
     putVolume(world, volume);
     copy.disks[disk] = volumeKey(volume);
   }
@@ -42,7 +42,7 @@ export const COPY_STEPS: Record<string, StepKind> = {
           const copy = copyOf(source, { name, member: target, ...(only ? { snapshots: {} } : {}) });
           requireThat(isInService(world, target), 'a member in service');
           putInstance(world, copy);
-          copyDependents(world, copy, dependentsOf(world, source), from, {});
+          copyDependents(world, copy, dependentsOf(world, source), from);
         },
         mayFail(world) {
           const source = get(world.instances, key);

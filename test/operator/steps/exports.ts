@@ -21,7 +21,7 @@ export const importInstance = (file: string, saved: SavedInstance, place: Place)
     const { member } = seen.instances[instanceKey(place)] ?? place;
     const copy = restored(instance, { ...place, member });
     putInstance(world, copy);
-    copyDependents(world, copy, volumes, saved.instance, { pool: place.pool });
+    copyDependents(world, copy, volumes, saved.instance);
   },
   mayFail: (world) =>
     lacksProfile(world, saved.instance) || !isInService(world, place.member) || (place.pool === SHARED_POOL && !isEmpty(saved.volumes)),
