@@ -120,9 +120,9 @@ describe('an instance that runs', () => {
     expect(cluster.refused(3, 'move', 'c1', '--target', 'm1', '--stateless')).toContain('already exists in the target pool');
     rmdirSync(inTheWay);
     expect(cluster.table(3, 'nsL')).toEqual(['c1,RUNNING,m2']);
-    // The volume stays where it is, and without it there is no start.
-    cluster.ok(2, 'storage', 'volume', 'create', 'local', 'data', '--target', 'm2');
-    cluster.ok(2, 'config', 'device', 'add', 'c1', 'data', 'disk', 'pool=local', 'source=data', 'path=/data');
+    // This directory exists only while the instance is on m2, and without it there is no start.
+    const source = join(cluster.member(2).dir, 'storage-pools/local/containers/c1');
+    cluster.ok(2, 'config', 'device', 'add', 'c1', 'data', 'disk', `source=${source}`, 'path=/data');
     expect(cluster.refused(3, 'move', 'c1', '--target', 'm1', '--stateless')).toContain('does not start on cluster member "m1"');
     expect(cluster.table(3, 'nsL')).toEqual(['c1,RUNNING,m2']);
     cluster.ok(1, 'delete', '--force', 'c1');

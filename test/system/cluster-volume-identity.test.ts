@@ -9,8 +9,13 @@ import { FakeCluster } from '../fixtures/fake-cluster.js';
 let cluster: FakeCluster;
 let shared = '';
 
-const ok = (command: string): string => cluster.ok(1, ...command.split(' ')).trim();
-const refused = (command: string): string => cluster.refused(1, ...command.split(' '));
+const OURS = { client: 'ours' } as const;
+const ok = (command: string): string => cluster.member(1).ok(command.split(' '), OURS).trim();
+function refused(command: string): string {
+  const { status, stderr } = cluster.member(1).incus(command.split(' '), OURS);
+  expect(status).not.toBe(0);
+  return stderr;
+}
 const listed = (pool: string): string[] => ok(`storage volume list ${pool} type=custom -f csv -c nL`).split('\n');
 const idOf = (name: string): string => cluster.ok(1, 'admin', 'sql', 'global', `SELECT id FROM storage_volumes WHERE name = '${name}'`);
 

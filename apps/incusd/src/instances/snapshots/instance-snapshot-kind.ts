@@ -151,16 +151,18 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     signal: AbortSignal,
   ): Promise<void> {
     const volume = this.specs.volumeOf(instance);
-    const copyDisks = (): Promise<void> =>
-      Undo.run(async (undo) => {
+    // The guest may fail to resume after the copy.
+    await Undo.run(async (undo) => {
+      const copyDisks = async (): Promise<void> => {
         await this.volumes.create(volume, name, signal);
         undo.add('delete the snapshot', () => this.volumes.remove(volume, name));
         await this.volumes.dependents.create(instance, name, undo, signal);
-      });
-    if (stateful) return this.memory.copy(instance, signal, copyDisks);
-    // No pool takes the snapshots of several volumes at one instant.
-    const isAtomic = dependentDisks(instance.devices).length === 0 && (await this.volumes.isAtomic(volume));
-    return isAtomic ? copyDisks() : this.copies.still(caller, instance, copyDisks);
+      };
+      if (stateful) return this.memory.copy(instance, signal, copyDisks);
+      // No pool takes the snapshots of several volumes at one instant.
+      const isAtomic = dependentDisks(instance.devices).length === 0 && (await this.volumes.isAtomic(volume));
+      return isAtomic ? copyDisks() : this.copies.still(caller, instance, copyDisks);
+    });
   }
 
   renameCopy(instance: InstanceRecord, name: string, newName: string): Promise<void> {

@@ -141,9 +141,11 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
       const copy = { ...refOf(target), config: configOf({ ...target, config }, to.spec) };
       const isWhole = (await to.driver.transfers.replicate?.(to.spec, copy, content, { snapshots, refresh: false, signal })) === true;
       const isDiskBlank = isDiskLater && !isWhole;
-      if (isDiskBlank) await to.driver.volumes.copyWithBlankDisk(to.spec, copy, content, signal);
-      else if (!isWhole) await still(() => to.driver.volumes.copy(to.spec, copy, content, signal));
-      undo.add('remove the volume', () => to.driver.volumes.delete(to.spec, refOf(target)));
+      // Inside `still`, because the source may fail to resume after the copy.
+      const copied = (): void => undo.add('remove the volume', () => to.driver.volumes.delete(to.spec, refOf(target)));
+      if (isWhole) copied();
+      else if (isDiskBlank) await to.driver.volumes.copyWithBlankDisk(to.spec, copy, content, signal).then(copied);
+      else await still(() => to.driver.volumes.copy(to.spec, copy, content, signal).then(copied));
       for (const snapshot of snapshots) {
         if (!isWhole) await to.driver.snapshots.create(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
         undo.add('remove a snapshot', () => to.driver.snapshots.delete(to.spec, snapshotRef(target, snapshot)));
@@ -175,8 +177,9 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
         if (!isWhole) await to.driver.snapshots.create(to.spec, snapshotRef(target, snapshot), signal, await sourceOf(snapshot));
         undo.add('remove a snapshot', () => to.driver.snapshots.delete(to.spec, snapshotRef(target, snapshot)));
       }
-      if (!isWhole) await still(() => to.driver.volumes.replace(to.spec, refOf(target), content, signal));
-      undo.add('restore the previous content', () => to.driver.volumes.undoRestore(to.spec, refOf(target)));
+      const replaced = (): void => undo.add('restore the previous content', () => to.driver.volumes.undoRestore(to.spec, refOf(target)));
+      if (isWhole) replaced();
+      else await still(() => to.driver.volumes.replace(to.spec, refOf(target), content, signal).then(replaced));
       await to.driver.volumes.prepare(to.spec, refOf(target), ownerUid);
       this.follow(target);
     });
