@@ -64,12 +64,16 @@ test('a stop waits for the run, and leaves no timer', async () => {
   const [loop, stopped] = [slowLoop(), jest.fn()];
   loop.every(100);
   await pass(100);
+  // Counted without an await between: leftovers of other test files in this process may set timers, too.
+  const timers = jest.getTimerCount();
   const stopping = loop.stop().then(stopped);
   loop.after(10);
   void loop.now();
+  expect(jest.getTimerCount()).toBe(timers - 1);
   await pass(500);
   expect(stopped).not.toHaveBeenCalled();
   await finishRun();
   await stopping;
-  expect([runs, jest.getTimerCount()]).toEqual([1, 0]);
+  await pass(500);
+  expect(runs).toBe(1);
 });

@@ -1,6 +1,6 @@
 /** Backups in a repository. They hold neither snapshots nor the volumes of an instance. */
 import { isInService, putInstance, putVolume } from '../relations.js';
-import { add, get, type Instance, instanceKey, type Place, REPOSITORY, requireThat, take, type World } from '../world.js';
+import { add, get, type Instance, instanceKey, isEmpty, type Place, REPOSITORY, requireThat, take, type World } from '../world.js';
 import { copyOf } from './copies.js';
 import { lacksProfile, restored } from './exports.js';
 import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
@@ -67,7 +67,10 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
         command: `backup create ${REPOSITORY} ${place.name} ${inProject(place)}`,
         effect(world, archive) {
           requireRepository(world);
-          archive.instanceBackups[key] = copyOf(get(world.instances, key), { snapshots: {}, dependents: {} });
+          const instance = get(world.instances, key);
+          // A dependent volume has a backup of its own, which must be restored first. The model does not do that.
+          if (isEmpty(instance.dependents)) archive.instanceBackups[key] = copyOf(instance, { snapshots: {} });
+          else delete archive.instanceBackups[key];
         },
       };
     }),
