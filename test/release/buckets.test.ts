@@ -31,10 +31,10 @@ function create(pool: string, bucket: string, ...config: string[]): { readonly s
   return { s3: new S3Client(port, key), programs: new S3Programs(home, `https://127.0.0.1:${port}`, join(daemon.dir, 'server.crt'), key) };
 }
 
-/** The sizes of the files below a directory. */
+/** The sizes of the files below a bucket's directory, without the version of its format. */
 const sizesBelow = (directory: string): number[] =>
   readdirSync(directory, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
+    .filter((entry) => entry.isFile() && entry.name !== 'formats.json')
     .map((entry) => statSync(join(entry.parentPath, entry.name), { throwIfNoEntry: false })?.size ?? 0);
 
 beforeAll(async () => {

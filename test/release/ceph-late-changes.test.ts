@@ -70,26 +70,24 @@ test.each([
   expect((await ceph.run('rados', 'ls', '--pool=remote')).match(/^rbd_id\.custom.*/gm)).toEqual([`rbd_id.${OLD}`]);
 });
 
-test.each([
-  ['snap create', 'newer'],
-  ['diff', 'newer'],
-  ['snap rename', 'older'],
-])('a restore that times out at "%s" leaves the %s content, and later writes stay', async (step, content) => {
-  ok('storage volume file push - remote old/note', 'older');
-  ok('storage volume snapshot create remote old before');
-  ok('storage volume file push - remote old/note', 'newer');
-  timeOut('storage volume snapshot restore remote old before', `^${step}`);
-  answerAgain();
-  // File access takes no turn, so the driver alone must settle the marks. The deletion then runs the daemon's recovery.
-  expect(ok('storage volume file pull remote old/note -')).toBe(content);
-  ok('storage volume snapshot delete remote old before');
-  expect(ok('storage volume file pull remote old/note -')).toBe(content);
-  expect(await ceph.run('rbd', 'snap', 'ls', `remote/${OLD}`)).not.toContain('incus-ts');
-  ok('storage volume file push - remote old/note', 'later');
-  await daemon.stop();
-  await daemon.launch();
-  expect(ok('storage volume file pull remote old/note -')).toBe('later');
-});
+test.each(['snap create', 'diff', 'snap rename'])(
+  'a restore that times out at "%s" changes nothing, and later writes stay',
+  async (step) => {
+    ok('storage volume file push - remote old/note', 'older');
+    ok('storage volume snapshot create remote old before');
+    ok('storage volume file push - remote old/note', 'newer');
+    timeOut('storage volume snapshot restore remote old before', `^${step}`);
+    answerAgain();
+    expect(ok('storage volume file pull remote old/note -')).toBe('newer');
+    ok('storage volume snapshot delete remote old before');
+    expect(ok('storage volume file pull remote old/note -')).toBe('newer');
+    expect(await ceph.run('rbd', 'snap', 'ls', `remote/${OLD}`)).not.toContain('incus-ts');
+    ok('storage volume file push - remote old/note', 'later');
+    await daemon.stop();
+    await daemon.launch();
+    expect(ok('storage volume file pull remote old/note -')).toBe('later');
+  },
+);
 
 test('a VM keeps both images when the rename of the second times out', async () => {
   ok('init v1 --empty --vm --storage remote --device root,size=16MiB');
