@@ -91,7 +91,7 @@ export class SharedInstances {
     return ifUsable(() => this.specs.isShared(instance));
   }
 
-  /** Whoever wants to start it waits for this: it is the first while holding its lock. */
+  /** A start waits for this, because it takes the lock first. */
   private arrive(instance: InstanceRecord, formerMember: number): Promise<void> {
     this.runtime.arrive(instance.id);
     const takeOver = (): Promise<void> => this.volumes.takeOver(this.specs.volumeOf(instance), formerMember);
