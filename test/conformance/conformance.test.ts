@@ -64,8 +64,10 @@ describe(`our daemon beside ${hasStock ? 'a stock 6.0.4' : 'the recorded answers
       if (topic.needs === 'host') await playing;
       const [ours, stock] = await Promise.all([playing, run.stock === undefined ? recorded(name) : playTopic(topic, run.stock)]);
       if (recording && run.stock !== undefined) record(name, stock);
-      const found = compareTopic(name, ours, stock).filter((difference) => run.stock !== undefined || !isOfTheMachine(difference));
-      differences.push(...found);
+      const all = compareTopic(name, ours, stock);
+      // The recording is of a different host. Such differences are no findings, but they show that a known one still exists.
+      const found = all.filter((difference) => run.stock !== undefined || !isOfTheMachine(difference));
+      differences.push(...all);
       played.push(name);
       const { unknown } = judge(found, KNOWN_DIFFERENCES, [name], ALL);
       expect(unknown.map(describeDifference).join('\n')).toBe('');
