@@ -246,3 +246,8 @@ test('a snapshot is refused while an export holds the volume', async () => {
   await snapshot('t');
   expect(await volumes()).toEqual(['v', 'v/s', 'v/t']);
 }, 30_000);
+
+test('the disk of a snapshot follows a dependent volume that moves to a different pool with its instance', async () => {
+  await ok('POST', '/1.0/instances/c', { migration: true, pool: 'other', Devices: { data: { ...DISK, pool: 'other' } } });
+  expect(await slice.ok('GET', '/1.0/instances/c/snapshots/s')).toMatchObject({ devices: { data: { pool: 'other' } } });
+});

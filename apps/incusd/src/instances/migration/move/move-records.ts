@@ -42,6 +42,8 @@ export class MoveRecords {
     const kept = new Set(plan.snapshots.map((snapshot) => snapshot.id));
     await this.store.transaction(async (tx) => {
       requireMovePlacement(tx, { before: instance, after, isScheduled: plan.isScheduled }, move.targetNodeId);
+      // First, because the move of a dependent volume then changes the disks of these snapshots.
+      if (to.pool !== from.pool) for (const { id, devices } of plan.snapshots) setSnapshotDevices(tx, id, devices);
       await before?.(tx);
       await this.participants.writeRows(tx, moveOf(caller, instance, { ...to, nodeId: move.targetNodeId }, kept.size > 0));
       for (const { id, name } of listInstanceSnapshots(tx, instance.id)) {
@@ -51,7 +53,6 @@ export class MoveRecords {
       }
       commitMove(tx, move, from, to, after);
       await updateInstance(tx, instance.id, plan.profileProject, after);
-      if (to.pool !== from.pool) for (const { id, devices } of plan.snapshots) setSnapshotDevices(tx, id, devices);
       tx.emit(eventOf(caller, 'instance-updated', after));
     });
   }
