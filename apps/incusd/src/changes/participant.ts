@@ -76,8 +76,10 @@ export interface Participant {
 }
 
 export const effect = (what: ChangeEffect['effect'], kind: ChangeEffect['kind'], name: string, detail = ''): ChangeEffect => ({
-  ...{ effect: what, kind },
-  ...{ name, detail },
+  effect: what,
+  kind,
+  name,
+  detail,
 });
 
 /** The effects of a change for which a running instance is stopped and started again. */
