@@ -2,22 +2,20 @@
  * An export or a backup records the IDs of the volumes, networks, ACLs and profiles that it names. An import into the same cluster gives
  * them their present names. See docs/decisions/0058-old-configuration.md.
  */
-import { isDependentDisk } from '@incus/api/devices/devices.js';
+import { dependentDisks, isDependentDisk } from '@incus/api/devices/devices.js';
 import { aclsOfNic, networkOfNic, withAcls, withNetwork } from '@incus/api/devices/nic-references.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { type DiskOwner, isVolumeDisk, volumeNameOf, withVolume } from '@incus/db/repositories/admission/disk-volumes.js';
+import { markedAsDeleted, unmarkFreeNames } from '@incus/db/repositories/admission/deleted-volumes.js';
+import { type DiskOwner, DiskVolumes, isVolumeDisk, volumeNameOf, withVolume } from '@incus/db/repositories/admission/disk-volumes.js';
 import { idOfReference, nameOfReference, type ReferenceType } from '@incus/db/repositories/instances/device-references.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { View } from '@incus/db/store/store.js';
 import type { BackupReference } from '@incus/drivers/documents/backup-index.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
-import type { OutdatedDevice } from '../devices/device-type.js';
-import { replacedVolume } from '../devices/disk/outdated-disks.js';
 
-/** A dependent volume is part of the export, and arrives with a new ID. */
 const volumeOf = (device: ConfigMap): string | undefined =>
-  isVolumeDisk(device) && !isDependentDisk(device) ? `${device['pool']}/${volumeNameOf(device)}` : undefined;
+  isVolumeDisk(device) ? `${device['pool']}/${volumeNameOf(device)}` : undefined;
 
 /** @param cluster The identity of the database. */
 export function describeReferences(
@@ -48,39 +46,40 @@ function idsIn({ config }: DescribedBackup, cluster: string): (type: ReferenceTy
   return (type, name) => ids.get(`${type} ${name}`);
 }
 
-/** The backup with present names. The result is as untrusted as the backup, and names only objects that the project uses. */
-export function followReferences(view: View, cluster: string, project: string, backup: DescribedBackup): DescribedBackup {
+/**
+ * The backup with present names, and with a mark on the disks whose volume was deleted. The result is as untrusted as the backup, and names
+ * only objects that the project uses.
+ */
+export function followReferences(view: View, cluster: string, owner: DiskOwner, backup: DescribedBackup): DescribedBackup {
+  const { container, snapshots } = backup.config;
   const idOf = idsIn(backup, cluster);
   const present = (type: ReferenceType, name: string): string => {
     const id = idOf(type, name);
-    return (id === undefined ? undefined : nameOfReference(view, project, type, id)) ?? name;
+    return (id === undefined ? undefined : nameOfReference(view, owner.project, type, id)) ?? name;
   };
-  const follow = (device: ConfigMap): ConfigMap => {
+  // Dependent volumes arrive with the instance, and get new IDs.
+  const arriving = dependentDisks(container.devices).map(([, disk]) => volumeOf(disk));
+  const follow = (deviceName: string, device: ConfigMap): ConfigMap => {
     const volume = volumeOf(device);
     if (volume === undefined) {
       const nic = withNetwork(device, (name) => present('network', name));
       return withAcls(nic, (name) => present('acl', name));
     }
+    if (arriving.includes(volume) || (isDependentDisk(device) && isDependentDisk(container.devices[deviceName]))) return device;
+    const id = idOf('volume', volume);
+    if (id !== undefined && findVolumeById(view, id) === undefined) return markedAsDeleted(device);
     const moved = present('volume', volume);
     const [pool = '', name = ''] = moved.split('/');
     return moved === volume ? device : withVolume(device, { pool, name });
   };
-  const followed = <Owner extends { readonly devices: DevicesMap }>(owner: Owner): Owner => ({
-    ...owner,
-    devices: Object.fromEntries(Object.entries(owner.devices).map(([name, device]) => [name, follow(device)])),
-  });
-  const { container, snapshots } = backup.config;
+  const followed = (devices: DevicesMap): DevicesMap =>
+    Object.fromEntries(Object.entries(devices).map(([name, device]) => [name, follow(name, device)]));
+  const devices = unmarkFreeNames(new DiskVolumes(view), owner, followed(container.devices));
   const profiles = container.profiles.map((name) => present('profile', name));
-  return { ...backup, config: { ...backup.config, container: { ...followed(container), profiles }, snapshots: snapshots.map(followed) } };
-}
-
-/** The disks whose volume was deleted, and that get a newer volume of its name. */
-export function replacedVolumes(view: View, cluster: string, owner: DiskOwner, backup: DescribedBackup): OutdatedDevice[] {
-  const idOf = idsIn(backup, cluster);
-  return Object.entries(backup.config.container.devices).flatMap(([name, device]) => {
-    const volume = volumeOf(device) ?? '';
-    const id = idOf('volume', volume);
-    const isReplaced = id !== undefined && !findVolumeById(view, id) && idOfReference(view, owner, 'volume', volume) !== undefined;
-    return isReplaced ? [replacedVolume(name, volumeNameOf(device))] : [];
-  });
+  const config = {
+    ...backup.config,
+    container: { ...container, devices, profiles },
+    snapshots: snapshots.map((snapshot) => ({ ...snapshot, devices: followed(snapshot.devices) })),
+  };
+  return { ...backup, config };
 }

@@ -29,7 +29,7 @@ import { unfoldKeys, withKeys } from './portable-keys.js';
 import type { ArrivingVolume } from '../../storage/dependents/dependent-arrivals.js';
 import { DependentArchives, type ImportedDependent, withoutAbsentDependents } from '../../storage/dependents/dependent-archives.js';
 import { reportOutdated } from '../devices/device-rules.js';
-import { followReferences, replacedVolumes } from './export-references.js';
+import { followReferences } from './export-references.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
@@ -83,13 +83,12 @@ export class ImportPlanner {
   }
 
   private planInstance(view: View, caller: Caller, given: DescribedBackup, options: ImportOptions): ImportPlan {
-    const backup = followReferences(view, this.store.cluster, caller.project, given);
-    const replaced = replacedVolumes(view, this.store.cluster, { project: caller.project, nodeId: this.mounts.memberId(view) }, backup);
+    const memberId = this.mounts.memberId(view);
+    const backup = followReferences(view, this.store.cluster, { project: caller.project, nodeId: memberId }, given);
     const name = options.name === '' ? backup.name : options.name;
     requireName(instanceNameError, name);
     const project = getProject(view, caller.project);
     const { profileProject } = requireFreeName(view, project.name, name);
-    const memberId = this.mounts.memberId(view);
     const pool = this.poolFor(view, { backup, options, profileProject, memberId });
     const { driver } = this.mounts.usable(pool);
     checkBackend(backup, driver);
@@ -141,7 +140,7 @@ export class ImportPlanner {
       snapshots: snapshots.map(({ name, createdAt }) => ({ name, ...content(backup.config.volumeSnapshots.get(name), createdAt) })),
     };
     requireVolumeOptions(view, { ...plan.volume, config: volumeRows.volume.config });
-    reportOutdated(caller, name, [...outdated, ...replaced]);
+    reportOutdated(caller, name, outdated);
     return { ...plan, backup, snapshots, volumeRows, dependents };
   }
 

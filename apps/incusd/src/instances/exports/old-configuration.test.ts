@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
@@ -111,14 +111,53 @@ test('an address outside the new subnet is restored and reported, and refuses th
   expect(await start('fixed')).toContain('not within network "moved" subnet');
 });
 
-test('a new volume under the name of a deleted one is reported, and restrictions apply to a missing network', async () => {
+test('a snapshot, its copy and an export get a new volume of the same name only after the source of the disk is set', async () => {
   await must('POST', VOLUMES, { name: 'reused' });
+  await createWithSnapshot('saved', { data: disk('reused/dir') });
+  const file = await exportAndDelete('saved');
+  await createWithSnapshot('restored', { data: disk('reused/dir') });
+  await setDevices('restored', {});
+  // The volume that takes the name is older than the deletion.
+  await must('POST', VOLUMES, { name: 'stranger' });
+  await must('DELETE', `${VOLUMES}/reused`);
+  await must('POST', `${VOLUMES}/stranger`, { name: 'reused' });
+
+  const refusal = /"data".*Volume "reused" was deleted.*set "source" of the disk to "reused\/dir"/;
+  expect((await restore('restored')).warning).toMatch(refusal);
+  expect(await must('POST', 'instances', { name: 'copied', source: { type: 'copy', source: 'restored/s' } })).toMatch(refusal);
+  expect((await importAs('saved', file)).warning).toMatch(refusal);
+  expect(await start('saved')).toMatch(refusal);
+  expect((await restore('saved')).warning).toMatch(refusal);
+  for (const name of ['restored', 'copied', 'saved']) {
+    await must('PATCH', `instances/${name}`, { config: { 'user.note': 'unrelated' } });
+    expect(await start(name)).toMatch(refusal);
+    await setDevices(name, { data: disk('reused') });
+    expect(await start(name)).toBe('');
+  }
+});
+
+test('a restore neither rolls back nor keeps a new dependent volume that has the name of a deleted one', async () => {
+  const devices = { data: { ...disk('own'), dependent: 'true' } };
+  await must('POST', VOLUMES, { name: 'own' });
+  await createWithSnapshot('owner', devices);
+  await setDevices('owner', {});
+  await must('DELETE', `${VOLUMES}/own`);
+  await must('POST', VOLUMES, { name: 'own' });
+  await setDevices('owner', devices);
+  const file = join(slice.dir, 'storage-pools', 'pool', 'custom', 'default_own', 'file');
+  writeFileSync(file, 'new');
+
+  expect((await restore('owner')).warning).toContain('Volume "own" was deleted');
+  expect((await show('owner')).devices).toEqual({ data: disk('own (deleted)') });
+  await must('DELETE', 'instances/owner');
+  expect(readFileSync(file, 'utf8')).toBe('new');
+});
+
+test('the restrictions of a project apply to a missing network', async () => {
   await network('secret');
-  await createWithSnapshot('user', { data: disk('reused'), eth0: { type: 'nic', network: 'secret' } });
+  await createWithSnapshot('user', { eth0: { type: 'nic', network: 'secret' } });
   const file = await exportAndDelete('user');
-  for (const path of [`${VOLUMES}/reused`, 'networks/secret']) await must('DELETE', path);
-  await must('POST', VOLUMES, { name: 'reused' });
-  expect((await importAs('user', file)).warning).toContain('Volume "reused" is newer than this configuration');
+  await must('DELETE', 'networks/secret');
   const config = {
     restricted: 'true',
     'restricted.snapshots': 'allow',

@@ -28,10 +28,10 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 import { READY_KEY, withVolatile } from '../spec/volatile-keys.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { DependentRestores } from '../../storage/dependents/dependent-restores.js';
-import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
+import { unmarkFreeNames } from '@incus/db/repositories/admission/deleted-volumes.js';
+import { DiskVolumes, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { outdatedDevices } from '../devices/device-rules.js';
 import type { OutdatedDevice } from '../devices/device-type.js';
-import { replacedVolume } from '../devices/disk/outdated-disks.js';
 
 export interface RestoreRequest {
   /** The snapshot, with or without the instance's name in front. */
@@ -88,10 +88,7 @@ export class RestorePlanner {
     this.store.readNow((view) => admit(view, this.checks, restored, origin));
     await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
     await this.dependents.check(instance, snapshot);
-    const outdated = this.store.readNow((view) => [
-      ...outdatedDevices(view, restored),
-      ...newerVolumes(view, instance, restored, snapshot),
-    ]);
+    const outdated = this.store.readNow((view) => outdatedDevices(view, restored));
     return { instance, restored: { ...restored, isRestore: true }, outdated, snapshot: { ...snapshot, stateful } };
   }
 
@@ -100,16 +97,6 @@ export class RestorePlanner {
     if (instance === undefined) throw notFound('Instance not found');
     return instance;
   }
-}
-
-/** The disks that the restore attaches to a volume that was created after the snapshot. */
-function newerVolumes(view: View, before: InstanceRecord, after: InstanceRecord, { createdAt }: InstanceSnapshotRecord): OutdatedDevice[] {
-  const volumes = new DiskVolumes(view);
-  return volumeDisks(after.devices).flatMap(([name, disk]) => {
-    const volume = volumes.of(after, disk);
-    const isNewer = volume !== undefined && Date.parse(volume.createdAt) > Date.parse(createdAt) && !volumes.isAttached(volume, before);
-    return isNewer ? [replacedVolume(name, volume.name)] : [];
-  });
 }
 
 /** Keys about the current state. A restore keeps them as they are. */
@@ -137,7 +124,8 @@ function restoredFrom(view: View, instance: InstanceRecord, snapshot: InstanceSn
     ...withOwnIdentity(view, Object.fromEntries([...remembered, ...present]), instance),
     'volatile.uuid.generation': randomUUID(),
   };
-  const devices = withDependentsOf(instance, withRootDisk(snapshot, instance.profileContents, rootDisk(instance.expandedDevices)));
+  const withRoot = withRootDisk(snapshot, instance.profileContents, rootDisk(instance.expandedDevices));
+  const devices = withDependentsOf(instance, unmarkFreeNames(new DiskVolumes(view), instance, withRoot));
   const expanded = expand({ config, devices }, instance.profileContents);
   return withVolatile(view, {
     ...instance,

@@ -8,7 +8,8 @@ import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { ownerOfDependent } from '../storage/dependent-volumes.js';
-import { type DiskOwner, DiskVolumes, holdersOf, namesVolume, volumeDisks, type VolumeName } from './disk-volumes.js';
+import { type DiskOwner, DiskVolumes, holdersOf, namesVolume, volumeDisks, type VolumeName, volumeNameOf } from './disk-volumes.js';
+import { unmarked } from './deleted-volumes.js';
 import { requireSameVolumes } from './volume-identity.js';
 
 export type ArrivingName = Pick<VolumeName, 'pool' | 'name'>;
@@ -70,6 +71,11 @@ export function requireVolumes(view: View, changes: readonly Change<JudgedInstan
 /** The error for a disk that reaches no volume. */
 export function unreached(volumes: DiskVolumes, owner: DiskOwner, disk: ConfigMap): Error {
   const { pool, project, name } = volumes.nameIn(owner, disk);
+  const plain = unmarked(disk);
+  if (plain !== undefined)
+    return invalid(
+      `Volume ${quote(volumeNameOf(plain))} was deleted, and a new volume of that name is a different one. To use the new volume, set "source" of the disk to ${quote(plain['source'] ?? '')}. Otherwise remove the disk`,
+    );
   const elsewhere = volumes.meantBy(owner, disk);
   if (elsewhere !== undefined)
     return invalid(

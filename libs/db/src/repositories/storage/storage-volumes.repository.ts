@@ -5,7 +5,7 @@ import { requireBackupsAllowed, requireSnapshotsAllowed } from '../admission/pro
 import { storageVolumes } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { replaceConfig } from '../core/config-rows.js';
-import { followVolume } from './volume-users.js';
+import { followVolume, markDisksOfDeleted } from './volume-users.js';
 
 export {
   findStorageVolume,
@@ -131,6 +131,8 @@ export async function moveStorageVolume(tx: Tx, id: number, to: Omit<VolumeKey, 
 }
 
 export async function deleteStorageVolume(tx: Tx, id: number): Promise<void> {
+  const volume = findVolumeById(tx, id);
+  if (volume?.type === 'custom') markDisksOfDeleted(tx, volume);
   tx.run('DELETE FROM storage_volumes WHERE id = ?', id);
 }
 

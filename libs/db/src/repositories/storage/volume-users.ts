@@ -1,6 +1,8 @@
 /** The instances, profiles and snapshots whose own disks name a custom volume. Members may each have a volume of one name. */
-import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { isDependentDisk } from '@incus/api/devices/devices.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
+import { markedAsDeleted } from '../admission/deleted-volumes.js';
 import {
   type DeviceTable,
   DiskVolumes,
@@ -73,10 +75,33 @@ export const customVolumeUsers = (view: View, volume: StorageVolumeRecord): Volu
 /** Gives the disks that name a volume its new pool and name. Call it before the volume's row changes. */
 export function followVolume(tx: Tx, volume: StorageVolumeRecord, to: Pick<VolumeName, 'pool' | 'name'>): void {
   for (const table of ['instances_snapshots', 'profiles', 'instances'] as const)
-    for (const { id, devices } of usersIn(tx, table, volume)) {
-      const disks = volumeDisks(devices).filter(([, disk]) => namesVolume(disk, volume));
-      const moved = Object.fromEntries(disks.map(([name, disk]) => [name, withVolume(disk, to)]));
-      const { one } = TABLES[table];
-      replaceDevices(tx, { prefix: table, owner: `${one}_id`, deviceColumn: `${one}_device_id`, id }, { ...devices, ...moved });
-    }
+    changeDisks(tx, table, volume, (disk) => withVolume(disk, to));
+}
+
+/** Keeps the disks of snapshots from reaching a later volume of the same name. Call it before the volume's row is deleted. */
+export function markDisksOfDeleted(tx: Tx, volume: StorageVolumeRecord): void {
+  changeDisks(tx, 'instances_snapshots', volume, (disk, device, snapshotId) =>
+    // The snapshots of a copy still name the dependent volume of its source, and a restore gives them the copy's own.
+    isDependentDisk(disk) && isDependentDisk(devicesOfParent(tx, snapshotId)[device]) ? disk : markedAsDeleted(disk),
+  );
+}
+
+function devicesOfParent(view: View, snapshotId: number): DevicesMap {
+  const devices = devicesJson('instances', 'instance_id', 'instance_device_id', 'o.instance_id');
+  const rows = view.all<{ devices: string }>(`SELECT ${devices} AS devices FROM instances_snapshots o WHERE o.id = ?`, snapshotId);
+  return rows[0] === undefined ? {} : parseDevices(rows[0].devices);
+}
+
+function changeDisks(
+  tx: Tx,
+  table: DeviceTable,
+  volume: StorageVolumeRecord,
+  change: (disk: ConfigMap, device: string, ownerId: number) => ConfigMap,
+): void {
+  const { one } = TABLES[table];
+  for (const { id, devices } of usersIn(tx, table, volume)) {
+    const disks = volumeDisks(devices).filter(([, disk]) => namesVolume(disk, volume));
+    const changed = Object.fromEntries(disks.map(([name, disk]) => [name, change(disk, name, id)]));
+    replaceDevices(tx, { prefix: table, owner: `${one}_id`, deviceColumn: `${one}_device_id`, id }, { ...devices, ...changed });
+  }
 }

@@ -19,10 +19,3 @@ export function outdatedDisks(view: View, instance: JudgedInstance): OutdatedDev
     return [{ name, reason: invalid(`Missing source path ${quote(source)}. Create it, or remove the disk`), blocksStart: false }];
   });
 }
-
-/** For a restored disk whose volume's name has been reused. Its owner may have restored the data there, so the instance can start. */
-export const replacedVolume = (disk: string, volume: string): OutdatedDevice => ({
-  name: disk,
-  reason: invalid(`Volume ${quote(volume)} is newer than this configuration, and only has the same name. Detach it if it is unrelated`),
-  blocksStart: false,
-});
