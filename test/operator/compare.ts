@@ -5,8 +5,11 @@ import { ANY, NOTHING, SHARED_POOL, type World } from './world.js';
 /** A device that leads nowhere gets whatever has the name later. A snapshot may lose what its devices name; an instance may not. */
 function withLooseEnds(world: World): World {
   for (const instance of Object.values(world.instances))
-    for (const { disks, nics } of Object.values(instance.snapshots)) {
+    for (const snapshot of Object.values(instance.snapshots)) {
+      const { disks, nics, dependents } = snapshot;
       for (const [name, key] of Object.entries(disks)) if (!reaches(instance, world.volumes[key])) disks[name] = ANY;
+      // A disk whose volume is deleted is no longer dependent.
+      if (Object.keys(dependents).some((name) => disks[name] === ANY)) Object.assign(snapshot, { dependents: ANY });
       for (const [name, network] of Object.entries(nics)) if (!(network in world.networks)) nics[name] = ANY;
     }
   for (const kind of ['disks', 'nics'] as const) follow(world, kind, NOTHING, ANY);
