@@ -48,7 +48,7 @@ async function agrees(): Promise<boolean> {
 }
 
 /** Kills the daemon after the first change of the gateway, then after the second, and so on until the command succeeds. @returns The kills. */
-async function withKills(args: (step: number) => readonly string[], isSettledByStart = true): Promise<number> {
+async function withKills(args: (step: number) => readonly string[], isRecoveredByStart = true): Promise<number> {
   for (let step = 1; ; step++) {
     writeFileSync(join(folder, 'pid'), String(daemon.pid));
     writeFileSync(join(folder, 'left'), String(step));
@@ -60,7 +60,7 @@ async function withKills(args: (step: number) => readonly string[], isSettledByS
     }
     await daemon.crash();
     await daemon.launch();
-    if (isSettledByStart) await until(agrees, 10_000, `the gateway to agree after the kill at step ${step}`, 500);
+    if (isRecoveredByStart) await until(agrees, 10_000, `the gateway to agree after the kill at step ${step}`, 500);
   }
 }
 

@@ -221,15 +221,15 @@ export class Bed {
 
   async write(volume: VolumeRef, text: string): Promise<void> {
     const disk = await diskIn(this.pathOf(volume));
-    await (disk === undefined ? writeFile(this.pathOf(volume, noteOf(volume)), text) : writeNote(disk, text));
+    await (disk === undefined ? writeFile(this.pathOf(volume, noteOf(volume)), text) : writeRecord(disk, text));
   }
 
   read(volume: VolumeRef): Promise<string> {
-    return readNote(this.pathOf(volume), volume);
+    return readRecord(this.pathOf(volume), volume);
   }
 
   async readSnapshot(volume: VolumeRef, snapshot: string): Promise<string> {
-    return readNote(await this.driver.snapshots.activate(this.pool, refOf(volume, snapshot)), volume);
+    return readRecord(await this.driver.snapshots.activate(this.pool, refOf(volume, snapshot)), volume);
   }
 
   async fill(volume: VolumeRef, mib: number, file: string): Promise<void> {
@@ -250,7 +250,7 @@ const noteOf = ({ type }: VolumeRef): string => (type === 'container' ? 'rootfs/
 
 const SECTOR_BYTES = 512;
 
-async function writeNote(disk: string, text: string): Promise<void> {
+async function writeRecord(disk: string, text: string): Promise<void> {
   const handle = await open(disk, 'r+');
   try {
     await handle.write(Buffer.from(text.padEnd(SECTOR_BYTES)), 0, SECTOR_BYTES, NOTE_AT);
@@ -259,7 +259,7 @@ async function writeNote(disk: string, text: string): Promise<void> {
   }
 }
 
-export async function readNote(directory: string, volume: VolumeRef): Promise<string> {
+export async function readRecord(directory: string, volume: VolumeRef): Promise<string> {
   const disk = await diskIn(directory);
   if (disk === undefined) return readFile(join(directory, noteOf(volume)), 'utf8');
   const handle = await open(disk, 'r');

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mountPointsBelow } from '@incus/drivers/host/disks/mount.js';
 import type { Capture } from '@incus/drivers/storage/contract/snapshots.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
-import { type Bed, never, readNote } from './bed.js';
+import { type Bed, never, readRecord } from './bed.js';
 import type { Case } from './driver-suite.js';
 import { ask } from './key-cases.js';
 import { killedAt } from './mortal-spawn.js';
@@ -53,7 +53,7 @@ async function outlivesChanges(bed: Bed, volume: VolumeSpec): Promise<void> {
   const { path, disk } = first;
   assert.equal(disk !== undefined, volume !== FILES);
   await bed.write(volume, 'later');
-  assert.equal(await readNote(path, volume), 'captured');
+  assert.equal(await readRecord(path, volume), 'captured');
   assert.deepEqual(await bed.driver.snapshots.list(bed.pool, volume), ['s']);
   await bed.restore(volume, 's');
   const renamed = { ...volume, diskName: `${volume.diskName}2` };
@@ -62,7 +62,7 @@ async function outlivesChanges(bed: Bed, volume: VolumeSpec): Promise<void> {
   const second = await capture(bed, renamed);
   await bed.removeVolume(renamed);
   assert.deepEqual(await bed.driver.volumes.list(bed.pool), []);
-  assert.deepEqual([await readNote(path, volume), await readNote(second.path, volume)], ['captured', 'old']);
+  assert.deepEqual([await readRecord(path, volume), await readRecord(second.path, volume)], ['captured', 'old']);
   await first.release();
   await second.release();
   assert.deepEqual(await objectsIn(bed), empty);
@@ -94,7 +94,7 @@ async function isAlwaysClone(bed: Bed): Promise<void> {
     const origins = ask('zfs', 'list', '-H', '-r', '-o', 'origin', `${bed.pool.name}/deleted/staging`).match(/@copy-/g);
     assert.equal(origins?.length, volume === MACHINE ? 2 : 1);
     await bed.removeVolume(volume);
-    assert.equal(await readNote(taken.path, volume), 'captured');
+    assert.equal(await readRecord(taken.path, volume), 'captured');
     await taken.release();
   }
   await bed.setPool({ 'zfs.clone_copy': '' });

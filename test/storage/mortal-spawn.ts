@@ -29,15 +29,15 @@ const outages = new AsyncLocalStorage<{ commandsLeft: number; failuresLeft: numb
 
 export function spawn(program: string, argv: readonly string[], options: SpawnOptions): ChildProcess {
   const life = lives.getStore();
-  const isMoment = CHANGING.has(basename(program)) && !LOOKING.test(`${argv.join(' ')} `);
-  if (life !== undefined && (isMoment || life.programsLeft === 0)) {
+  const isKillPoint = CHANGING.has(basename(program)) && !LOOKING.test(`${argv.join(' ')} `);
+  if (life !== undefined && (isKillPoint || life.programsLeft === 0)) {
     if (life.programsLeft > 0) life.programsLeft--;
     if (life.programsLeft === 0) {
       life.end();
       return new EventEmitter() as ChildProcess;
     }
   }
-  const outage = isMoment && POOL_CHANGE.test([basename(program), ...argv].join(' ')) ? outages.getStore() : undefined;
+  const outage = isKillPoint && POOL_CHANGE.test([basename(program), ...argv].join(' ')) ? outages.getStore() : undefined;
   if (outage !== undefined && --outage.commandsLeft <= 0 && outage.failuresLeft-- > 0) {
     outage.failures++;
     return spawnNow('false', [], options);

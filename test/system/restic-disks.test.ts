@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { fileDisk } from '@incus/drivers/disk/disk-file.js';
-import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { BlockList } from '@incus/drivers/restic/block-list.js';
 import { Restic } from '@incus/drivers/restic/restic.js';
 import { findRestic } from '@incus/drivers/restic/restic-program.js';
@@ -14,7 +14,7 @@ import { restoreVolume } from '@incus/drivers/restic/restore-volume.js';
 import { saveDisk, StaleBlockList } from '@incus/drivers/restic/save-disk.js';
 import type { TreeEntry } from '@incus/drivers/restic/served-tree.js';
 import { readSideFiles } from '@incus/drivers/restic/side-files.js';
-import { momentOf } from '../fixtures/disk-moment.js';
+import { viewOf } from '../fixtures/disk-view.js';
 import { quickRepository } from '../fixtures/restic-repository.js';
 
 const MIB = 1024 * 1024;
@@ -48,10 +48,10 @@ async function repository(name: string): Promise<{ restic: Restic; stock: (...ar
   };
 }
 
-async function save(restic: Restic, moment: DiskMoment, earlier?: BlockList, sideFiles: TreeEntry[] = []) {
-  const blocks = await BlockList.of(moment, earlier, order);
+async function save(restic: Restic, view: DiskView, earlier?: BlockList, sideFiles: TreeEntry[] = []) {
+  const blocks = await BlockList.of(view, earlier, order);
   const described = { labels: { host: 'v1', tags: ['incus'] }, index: 'name: v1\n', time: new Date().toISOString() };
-  return { blocks, ...(await saveDisk(restic, { ...order, ...described, moment, blocks, earlier, sideFiles })) };
+  return { blocks, ...(await saveDisk(restic, { ...order, ...described, view, blocks, earlier, sideFiles })) };
 }
 
 test('a disk and the files beside it come back exactly, with holes; later only changed blocks are read', async () => {
@@ -64,14 +64,14 @@ test('a disk and the files beside it come back exactly, with holes; later only c
   writeFileSync(join(volume, 'empty'), '');
   symlinkSync('VARS.fd', join(volume, 'qemu.nvram'));
   const sideFiles = await readSideFiles(volume);
-  const first = await save(restic, momentOf(disk), undefined, sideFiles);
+  const first = await save(restic, viewOf(disk), undefined, sideFiles);
 
   const changed = [4096, MIB, 9 * MIB].map((start) => ({ start, end: start + 4096 }));
   for (const { start } of changed) randomBytes(4096).copy(disk, start);
-  const moment = momentOf(disk, changed);
-  const second = await save(restic, moment, first.blocks, sideFiles);
+  const view = viewOf(disk, changed);
+  const second = await save(restic, view, first.blocks, sideFiles);
   // Once for its hash, and once for restic.
-  expect([second.added, moment.readBytes]).toEqual([3 * 65_536, 2 * 3 * 65_536]);
+  expect([second.added, view.readBytes]).toEqual([3 * 65_536, 2 * 3 * 65_536]);
   expect(stock('check', '--read-data').toString()).toContain('no errors were found');
   expect(stock('dump', 'latest', '/volume/root.img').equals(disk)).toBe(true);
 
@@ -97,11 +97,11 @@ test('a disk and the files beside it come back exactly, with holes; later only c
 test('blocks that the repository lacks are read although they have not changed, and a wrong list or a failing disk stores nothing', async () => {
   const { restic, stock } = await repository('second');
   const disk = randomBytes(MIB);
-  const earlier = await BlockList.of(momentOf(disk), undefined, order);
-  await expect(save(restic, momentOf(randomBytes(MIB), []), earlier)).rejects.toBeInstanceOf(StaleBlockList);
-  const stopped = { ...momentOf(disk, []), read: () => Promise.reject(new Error('The VM has stopped')) };
+  const earlier = await BlockList.of(viewOf(disk), undefined, order);
+  await expect(save(restic, viewOf(randomBytes(MIB), []), earlier)).rejects.toBeInstanceOf(StaleBlockList);
+  const stopped = { ...viewOf(disk, []), read: () => Promise.reject(new Error('The VM has stopped')) };
   await expect(save(restic, stopped, earlier)).rejects.toThrow('The VM has stopped');
   expect(readdirSync(join(folder, 'second/snapshots'))).toEqual([]);
-  await save(restic, momentOf(disk, []), earlier);
+  await save(restic, viewOf(disk, []), earlier);
   expect(stock('dump', 'latest', '/volume/root.img').equals(disk)).toBe(true);
 });

@@ -50,7 +50,7 @@ const TAKEOVER = ['apps/lxd-to-incus/', 'libs/db/src/takeover/', 'libs/db/src/mi
 const PACKAGES = ['bin/', 'deploy/', 'package.json', 'tools/'];
 
 const SYSTEM_VM_TESTS = system('virtual-machines. machine-');
-const VM_TESTS = [...SYSTEM_VM_TESTS, ...release('disk-moments. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
+const VM_TESTS = [...SYSTEM_VM_TESTS, ...release('disk-views. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
 /** Not those that damage the embedded log, or that need a majority of members. */
 const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin tour trust'
   .split(' ')
@@ -124,7 +124,7 @@ export const SUITES = [
   forRelease('networks', 'network-extensions. ovn-', NETWORKS),
   forRelease('replication', 'replication', daemon('replication/ healing/'), STORAGE),
   forRelease('takeover', 'takeover-cluster.', TAKEOVER),
-  forRelease('vms', 'debian-machine. disk-moments. live-migration. machine- vm-', VMS),
+  forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
   {

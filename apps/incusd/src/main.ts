@@ -21,7 +21,7 @@ import { applyStagedRecovery } from './cluster-log/staged-recovery.js';
 import { type Flags, readSettings, type Settings } from './config/settings.js';
 import { AddressBook, formerHere, knownHere } from './cluster/log/address-book.js';
 import { AfterMaintenance } from './cluster/log/after-maintenance.js';
-import { settleInterruptedJoin } from './cluster/join/interrupted-join.js';
+import { recoverInterruptedJoin } from './cluster/join/interrupted-join.js';
 import { dismissal, DismissalWatch } from './cluster/log/farewell.js';
 import { takeKeptContent } from './cluster/members/kept-content.js';
 import { MemberLogs } from './cluster/log/member-log.js';
@@ -131,7 +131,7 @@ async function runDaemon(given: Flags): Promise<void> {
   // It may have to wait for others, to answer or to be upgraded, and nothing runs yet that would have to be stopped.
   const leave = (): void => process.exit(0);
   lifecycle.stopping.addEventListener('abort', leave);
-  await settleInterruptedJoin(local, paths, identity, log);
+  await recoverInterruptedJoin(local, paths, identity, log);
   const isAlone = local.logPlace().listen === '';
   const shared = isAlone ? undefined : await loadCertificate(clusterFiles(paths));
   const certificate = new ShownCertificate(shared ?? identity);

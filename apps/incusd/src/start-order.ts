@@ -73,8 +73,8 @@ import { HostWarnings } from './warnings/host-warnings.js';
 import { WarningsService } from './warnings/warnings.service.js';
 import { VolumeSnapshotKind } from './storage/volume-snapshots/volume-snapshot-kind.js';
 import { SnapshotScheduler } from './storage/snapshots/snapshot-scheduler.js';
-import { ChangeRecordSweeper } from './instances/moments/change-record-sweeper.js';
-import { DiskMomentsService } from './instances/moments/disk-moments.service.js';
+import { ChangeRecordSweeper } from './instances/disk-views/change-record-sweeper.js';
+import { DiskViewsService } from './instances/disk-views/disk-views.service.js';
 import { NbdService } from './instances/nbd/nbd.service.js';
 import { InstancesService } from './instances/listing/instances.service.js';
 import { InstancePorts } from './instances/ports/instance-ports.service.js';
@@ -250,7 +250,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => snapshots.start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]), stop: () => snapshots.stop() },
     nest.get(ReplicationScheduler),
     nest.get(NbdService),
-    nest.get(DiskMomentsService),
+    nest.get(DiskViewsService),
     nest.get(ChangeRecordSweeper),
     nest.get(EvacuationService),
     {

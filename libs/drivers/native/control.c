@@ -21,7 +21,7 @@ static void obey(struct control *control, const char *line, int master, pid_t pi
 	else if (strcmp(line, "k") == 0 && pid > 1)
 		kill(-pid, SIGKILL);
 	else if (line[0] != '\0' && line[1] == '\0' && strchr("hgx", line[0]) != NULL)
-		control->loan_order = line[0];
+		control->handover_order = line[0];
 }
 
 bool control_obey(struct control *control, int master, pid_t pid)

@@ -54,7 +54,7 @@ struct order {
 	/* NULL without files. */
 	const char *files[2];
 	/* NULL without a websocket. */
-	const char *loan;
+	const char *handover;
 	char **cgroups, **limits, **variables, **command;
 	struct confinement confinement;
 };
@@ -96,7 +96,7 @@ static void parse(struct order *order, int argc, char **argv)
 	for (int i = 0; i < 2; i++)
 		order->files[i] = strcmp(argv[10 + i], "-") == 0 ? NULL : argv[10 + i];
 	if (strncmp(argv[10], "socket:", 7) == 0) {
-		order->loan = argv[10] + 7;
+		order->handover = argv[10] + 7;
 		order->files[0] = NULL;
 	}
 	order->cgroups = list_at(argc, argv, &at);
@@ -378,7 +378,7 @@ int command_exec(int argc, char **argv)
 	}
 	dprintf(CONTROL_FD, "p %d\n", child);
 	streams = (struct streams){ .input = handed[0], .output = order.terminal ? handed[0] : handed[1], .errors = handed[2] };
-	streams.loan = order.loan;
+	streams.handover = order.handover;
 	/* Without the daemon, the command still belongs to the container; losing its streams tells it what happened. */
 	return pump(&streams, order.terminal ? handed[0] : -1, CONTROL_FD, pidfd, child) ? exit_status(child) : 1;
 }

@@ -29,7 +29,7 @@ struct flow {
 	/* How much more may be read; less than 0 is without a limit. */
 	int left;
 	/* Only the command's standard output has one with a socket. */
-	struct loan loan;
+	struct handover handover;
 	long long period_start;
 	size_t period_bytes;
 	bool is_bulk, is_enlarged;
@@ -39,17 +39,17 @@ struct flow {
 
 static bool pending(const struct flow *flow)
 {
-	return flow->start < flow->end || loan_pending(&flow->loan);
+	return flow->start < flow->end || handover_pending(&flow->handover);
 }
 
 static int source(const struct flow *flow)
 {
-	return flow->ended || pending(flow) || flow->loan.is_held ? -1 : flow->from;
+	return flow->ended || pending(flow) || flow->handover.is_held ? -1 : flow->from;
 }
 
 static int destination(const struct flow *flow)
 {
-	return !pending(flow) ? -1 : loan_pending(&flow->loan) ? flow->loan.socket : flow->to;
+	return !pending(flow) ? -1 : handover_pending(&flow->handover) ? flow->handover.socket : flow->to;
 }
 
 /* Returns how many bytes it read. */
@@ -62,10 +62,10 @@ static size_t fill(struct flow *flow)
 		return 0;
 	if (flow->left >= 0 && (size_t)flow->left < room)
 		room = (size_t)flow->left;
-	count = flow->loan.socket >= 0 ? loan_fill(&flow->loan, flow->from, flow->left) : read(flow->from, flow->data, room);
+	count = flow->handover.socket >= 0 ? handover_fill(&flow->handover, flow->from, flow->left) : read(flow->from, flow->data, room);
 	if (count > 0) {
 		flow->start = 0;
-		flow->end = flow->loan.socket >= 0 ? 0 : (size_t)count;
+		flow->end = flow->handover.socket >= 0 ? 0 : (size_t)count;
 		if (flow->left >= 0)
 			flow->left -= (int)count;
 		flow->ended = flow->left == 0;
@@ -93,8 +93,8 @@ static bool is_bulk(struct flow *flow, size_t count)
 	if (flow->is_bulk && !flow->is_enlarged) {
 		/* Best effort: smaller pipes are only slower. */
 		fcntl(flow->from, F_SETPIPE_SZ, BULK_PIPE_BYTES);
-		if (flow->loan.socket >= 0)
-			fcntl(flow->loan.pipe[1], F_SETPIPE_SZ, BULK_PIPE_BYTES);
+		if (flow->handover.socket >= 0)
+			fcntl(flow->handover.pipe[1], F_SETPIPE_SZ, BULK_PIPE_BYTES);
 		flow->is_enlarged = true;
 	}
 	return flow->is_bulk;
@@ -112,7 +112,7 @@ static void drain(struct flow *flow)
 {
 	ssize_t count;
 
-	loan_drain(&flow->loan);
+	handover_drain(&flow->handover);
 	if (flow->start == flow->end)
 		return;
 	count = write(flow->to, flow->data + flow->start, flow->end - flow->start);
@@ -154,7 +154,7 @@ static void open_flow(struct flow *flow, int from, int to)
 	flow->from = from;
 	flow->to = to;
 	flow->left = -1;
-	flow->loan.socket = -1;
+	flow->handover.socket = -1;
 	flow->ended = from < 0 || to < 0;
 	if (flow->ended)
 		return;
@@ -172,10 +172,10 @@ bool pump(const struct streams *streams, int master, int control_fd, int pidfd, 
 	open_flow(&input, STDIN_FILENO, streams->input);
 	open_flow(&outputs[0], streams->output, STDOUT_FILENO);
 	open_flow(&outputs[1], streams->errors, STDERR_FILENO);
-	loan_open(&outputs[0].loan, streams->loan, control_fd);
+	handover_open(&outputs[0].handover, streams->handover, control_fd);
 
 	for (;;) {
-		bool waiting = pending(&outputs[0]) || outputs[0].loan.is_held || pending(&outputs[1]);
+		bool waiting = pending(&outputs[0]) || outputs[0].handover.is_held || pending(&outputs[1]);
 		struct pollfd polled[] = {
 			{ .fd = control.fd, .events = POLLIN },
 			{ .fd = alive ? pidfd : -1, .events = POLLIN },
@@ -213,11 +213,11 @@ bool pump(const struct streams *streams, int master, int control_fd, int pidfd, 
 			counts[i] = polled[4 + 2 * i].revents != 0 ? fill(&outputs[i]) : 0;
 			drain(&outputs[i]);
 		}
-		loan_obey(&outputs[0].loan, control.loan_order);
-		control.loan_order = 0;
+		handover_obey(&outputs[0].handover, control.handover_order);
+		control.handover_order = 0;
 		if (alive && master < 0 && counts[0] > 0 && is_bulk(&outputs[0], counts[0]) && counts[0] < SMALL_BYTES)
 			gather(&input);
 	}
-	loan_end(&outputs[0].loan);
+	handover_end(&outputs[0].handover);
 	return true;
 }

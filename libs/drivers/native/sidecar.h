@@ -111,9 +111,9 @@ int terminal_open(const char *devpts, int *slave);
 /* Ignores a size that is none: the terminal keeps the one it has, 80x25 at first. */
 void terminal_resize(int master, int columns, int rows);
 
-/* loan.c: the socket of a client, lent by the daemon for the output of a command. The lines on `control` are in exec.c. */
-struct loan {
-	/* -1 without a loan. */
+/* handover.c: the socket of a client, handed over by the daemon for the output of a command. The lines on `control` are in exec.c. */
+struct handover {
+	/* -1 unless a socket was handed over. */
 	int socket;
 	int control, pipe[2];
 	bool is_held, owes_answer;
@@ -122,21 +122,21 @@ struct loan {
 	size_t head_start, head_end, body;
 };
 /* `name` is "PID:DESCRIPTOR:INODE", or NULL. A socket that cannot be borrowed is reported as returned. */
-void loan_open(struct loan *loan, const char *name, int control);
-bool loan_pending(const struct loan *loan);
+void handover_open(struct handover *handover, const char *name, int control);
+bool handover_pending(const struct handover *handover);
 /* Begins a frame with at most `limit` bytes of the pipe `from`; less than 0 is without a limit. Returns as read() does. */
-ssize_t loan_fill(struct loan *loan, int from, int limit);
-/* Sends what the socket takes of the frame. An error ends the loan. */
-void loan_drain(struct loan *loan);
+ssize_t handover_fill(struct handover *handover, int from, int limit);
+/* Sends what the socket takes of the frame. An error ends the handover. */
+void handover_drain(struct handover *handover);
 /* `order` is 'h', 'g', 'x', or 0 for none. To be called after each drain too. */
-void loan_obey(struct loan *loan, char order);
-void loan_end(struct loan *loan);
+void handover_obey(struct handover *handover, char order);
+void handover_end(struct handover *handover);
 
 /* pump.c: the outer ends of a command's streams, or the terminal's master for each; -1 for those that it does not have. */
 struct streams {
 	int input, output, errors;
-	/* Where the output goes instead of our own, as for loan_open. */
-	const char *loan;
+	/* Where the output goes instead of our own, as for handover_open. */
+	const char *handover;
 };
 /*
  * Copies our standard streams to and from those of a command, and obeys the lines on `control` ("w COLUMNS ROWS",
@@ -151,8 +151,8 @@ struct control {
 	int fd;
 	size_t used;
 	char buffer[256];
-	/* The last order for the loan, until the pump takes it. */
-	char loan_order;
+	/* The last order for the handover, until the pump takes it. */
+	char handover_order;
 };
 /* Reads what is there and obeys it; `master` is -1 without a terminal. Returns false at the end of the stream. */
 bool control_obey(struct control *control, int master, pid_t pid);

@@ -87,7 +87,7 @@ export class DaemonNemesis {
     const wholeMs = performance.now() - healedAt;
     this.recoveries.push({ fault, usableMs, wholeMs });
     this.say(`  acknowledged after ${usableMs.toFixed()} ms; every member ${wholeMs.toFixed()} ms after the end`);
-    if (fault === 'join under faults') await this.joins.settle();
+    if (fault === 'join under faults') await this.joins.recover();
   }
 
   private trouble(fault: DaemonFault, at: number): Trouble {

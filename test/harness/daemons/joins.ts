@@ -23,7 +23,7 @@ export class Joins {
     await this.begin(at);
     const problem = await this.under?.ended;
     if (problem !== undefined) this.problems.push(`a join without faults failed: ${problem}`);
-    await this.settle();
+    await this.recover();
   }
 
   /** Asks for it through one member, and does not wait. */
@@ -50,7 +50,7 @@ export class Joins {
   }
 
   /** Waits until the machine is in or is not, by what everybody says, and makes it a stranger again. */
-  async settle(): Promise<void> {
+  async recover(): Promise<void> {
     const { under, group } = this;
     if (under === undefined) return;
     const problem = await under.ended;

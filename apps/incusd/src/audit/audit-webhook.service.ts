@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import type { AuditRecord } from '@incus/api/access/audit.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ServiceClient } from '@incus/client/web/service-client.js';
-import { deliveredAudit, listAudit, noteAuditDelivery } from '@incus/db/repositories/access/audit.repository.js';
+import { deliveredAudit, listAudit, recordAuditDelivery } from '@incus/db/repositories/access/audit.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { serviceClient } from '../config/outgoing-calls.js';
@@ -66,7 +66,7 @@ export class AuditWebhook {
       const last = records.at(-1);
       if (last === undefined) return;
       await this.post(webhook, records);
-      await this.store.transaction(async (tx) => noteAuditDelivery(tx, url, last.id));
+      await this.store.transaction(async (tx) => recordAuditDelivery(tx, url, last.id));
     }
   }
 

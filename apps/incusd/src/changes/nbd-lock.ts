@@ -8,7 +8,7 @@ const GRACE_MS = 500;
 const READER_WAIT_MS = 5_000;
 const INTERRUPT_AFTER_MS = 2_000;
 
-/** A backup or replication that reads disks through `DiskMoments`. */
+/** A backup or replication that reads disks through `DiskViews`. */
 export interface DiskReader {
   readonly name: string;
   /** Makes its reads fail, and releases its locks. */

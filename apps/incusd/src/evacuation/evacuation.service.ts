@@ -7,14 +7,14 @@ import {
   clearOrigin,
   instancesAwayFrom,
   instancesOfUnknownOrigin,
-  noteOrigin,
+  recordOrigin,
   ORIGIN_KEY,
 } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import {
   clearEvacuation,
   type EvacuationKind,
   findEvacuation,
-  noteEvacuation,
+  recordEvacuation,
 } from '@incus/db/repositories/cluster/nodes-evacuations.repository.js';
 import { findNodeById, getNode, type NodeRecord, type NodeState, setNodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
@@ -94,7 +94,7 @@ export class EvacuationService {
         if (results.every((result) => result.result !== 'failed')) await this.networks.suspend();
         return results;
       });
-      await this.settle(node.id, 'evacuated', (tx) => tx.emit(memberEvent(caller, 'cluster-member-evacuated', node.name)));
+      await this.finish(node.id, 'evacuated', (tx) => tx.emit(memberEvent(caller, 'cluster-member-evacuated', node.name)));
     });
   }
 
@@ -147,7 +147,7 @@ export class EvacuationService {
         };
         return this.runner.run(caller, plans, watcher, signal);
       });
-      await this.settle(node.id, 'created', (tx) => tx.emit(memberEvent(caller, 'cluster-member-restored', node.name)));
+      await this.finish(node.id, 'created', (tx) => tx.emit(memberEvent(caller, 'cluster-member-restored', node.name)));
       const notices = [...ruleNotices(plans), ...this.store.readNow((view) => strandedNotices(view, node.name))];
       if (notices.length > 0) operation.updateMetadata({ x_notices: notices } satisfies ClusterNotices);
     });
@@ -155,11 +155,12 @@ export class EvacuationService {
 
   private async resume(): Promise<void> {
     const { id } = this.thisMember;
-    const found = await patiently(() => this.store.read((view) => ({ node: findNodeById(view, id), note: findEvacuation(view, id) })));
-    if (found.node === undefined || found.note === undefined) return;
-    this.log.info({ kind: found.note.kind }, 'resuming interrupted work');
-    const { node, note } = found;
-    const operation = note.kind === 'evacuate' ? await this.evacuate(undefined, node, note.mode) : this.restore(undefined, node, note.mode);
+    const found = await patiently(() => this.store.read((view) => ({ node: findNodeById(view, id), record: findEvacuation(view, id) })));
+    if (found.node === undefined || found.record === undefined) return;
+    this.log.info({ kind: found.record.kind }, 'resuming interrupted work');
+    const { node, record } = found;
+    const operation =
+      record.kind === 'evacuate' ? await this.evacuate(undefined, node, record.mode) : this.restore(undefined, node, record.mode);
     await operation.done;
   }
 
@@ -198,7 +199,7 @@ export class EvacuationService {
         if (node?.state === done && before === undefined && !isAwaited)
           throw new Fault('internal', `Cluster member is already ${kind === 'evacuate' ? 'evacuated' : 'restored'}`);
         setNodeState(tx, id, state);
-        noteEvacuation(tx, { nodeId: id, kind, mode, startedAt });
+        recordEvacuation(tx, { nodeId: id, kind, mode, startedAt });
         return before?.kind === kind;
       }),
     );
@@ -212,12 +213,12 @@ export class EvacuationService {
       const reasons = failed.map(({ project, name, reason }) => `${JSON.stringify(name)} in project ${JSON.stringify(project)}: ${reason}`);
       throw new Fault('internal', `${what}: ${reasons.join('; ')}`);
     } catch (error) {
-      await this.settle(id, former, () => undefined);
+      await this.finish(id, former, () => undefined);
       throw error;
     }
   }
 
-  private async settle(id: number, state: NodeState, more: (tx: Tx) => void): Promise<void> {
+  private async finish(id: number, state: NodeState, more: (tx: Tx) => void): Promise<void> {
     await patiently(() =>
       this.store.transaction(async (tx) => {
         setNodeState(tx, id, state);
@@ -228,7 +229,7 @@ export class EvacuationService {
   }
 
   private async mark(instanceId: number, nodeId: number, isLeaving: boolean): Promise<void> {
-    await patiently(() => this.store.transaction(async (tx) => (isLeaving ? noteOrigin : clearOrigin)(tx, instanceId, nodeId)));
+    await patiently(() => this.store.transaction(async (tx) => (isLeaving ? recordOrigin : clearOrigin)(tx, instanceId, nodeId)));
   }
 }
 

@@ -60,7 +60,7 @@ export class Rebalancer {
       project: '',
       run: async (running, signal) => {
         const progress = (text: string): void => running.updateMetadata({ rebalance_progress: text });
-        const arrived = ({ id }: { readonly id: number }): Promise<void> => this.noteMove(id);
+        const arrived = ({ id }: { readonly id: number }): Promise<void> => this.recordMove(id);
         const stayed = async ({ id }: { readonly id: number }): Promise<void> => void this.failedS.set(id, this.nowS());
         await this.runner.run(undefined, plans, { progress, finished: () => undefined, arrived, stayed }, signal);
       },
@@ -92,7 +92,7 @@ export class Rebalancer {
     return [{ instance, memoryBytes, cpus: cpuCount(parseCpuLimit(expandedConfig['limits.cpu'])) ?? 1 }];
   }
 
-  private noteMove(id: number): Promise<void> {
+  private recordMove(id: number): Promise<void> {
     const now = String(this.nowS());
     return this.store.transaction(async (tx) => patchInstanceConfig(tx, id, { [LAST_MOVE_KEY]: now }));
   }

@@ -104,7 +104,7 @@ export class GuestApiService {
     const state = (body as { readonly state?: unknown } | null | undefined)?.state ?? '';
     if (state !== 'Ready' && state !== 'Started') throw invalid(`Invalid state ${quote(typeof state === 'string' ? state : '')}`);
     const isReady = state === 'Ready';
-    // Not in the instance's turn: it may be asked to stop, and say this before it does.
+    // Without the instance's lock: it may be asked to stop, and say this before it does.
     await this.store.transaction(async (tx) => {
       const current = findInstanceById(tx, instance.id);
       if (current === undefined) throw notFound('Instance not found');

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { noteOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import { failOver, type FailoverRecord } from '@incus/db/repositories/replication/failovers.repository.js';
 import type { FenceRecord } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
@@ -90,7 +90,7 @@ export class Failovers {
         plan,
         toNodeId: this.choose(tx, plan, { member, isLost: true }, candidates).id,
       });
-      if (returns) noteOrigin(tx, id, fence.nodeId);
+      if (returns) recordOrigin(tx, id, fence.nodeId);
       const context = { from: record.from, to: record.to, copy_taken_at: record.takenAt, lost_seconds: lostSeconds(record) };
       tx.emit(eventOf(caller, 'instance-failed-over', plan.instance, context));
       return { instance: plan.instance, failover: record };

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { findInstanceById, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
-import { noteOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import {
   type FenceRecord,
   findFence,
@@ -140,7 +140,7 @@ export class HealingService {
     const watcher = { progress: (text: string) => operation.updateMetadata({ healing_progress: text }), finished: () => undefined };
     const failed = (await this.runner.run(undefined, starts, watcher, signal)).filter(({ result }) => result === 'failed');
     if (failed.length > 0) throw new Fault('internal', `Not started: ${failed.map(({ name, reason }) => `${name}: ${reason}`).join('; ')}`);
-    if (stranded.length === 0 && isComplete) await this.settle(node, fence);
+    if (stranded.length === 0 && isComplete) await this.finish(node, fence);
   }
 
   private async take(node: NodeRecord, fence: FenceRecord, { instance, steps }: InstancePlan): Promise<void> {
@@ -152,13 +152,13 @@ export class HealingService {
       const before = findInstanceById(tx, instance.id);
       if (before !== undefined) requireMovePlacement(tx, { before, after: before, isScheduled: true }, target.id);
       takeInstance(tx, fence, instance.id, target.id);
-      noteOrigin(tx, instance.id, node.id);
+      recordOrigin(tx, instance.id, node.id);
     });
     this.log.info({ instance: instance.name, from: node.name, to: move.to }, 'took over an instance of a lost member');
   }
 
   /** As after an evacuation: what left returns when the member is restored, and nothing starts there by itself. */
-  private async settle(node: NodeRecord, fence: FenceRecord): Promise<void> {
+  private async finish(node: NodeRecord, fence: FenceRecord): Promise<void> {
     await this.store.transaction(async (tx) => {
       if (findFence(tx, node.id)?.token !== fence.token) return;
       if (findNodeById(tx, node.id)?.state === 'created') setNodeState(tx, node.id, 'evacuated');

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord, listInstances } from '@incus/db/repositories/instances/instances.repository.js';
-import { unsettledReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
+import { transitionalReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { Handovers } from '../evacuation/handovers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -64,7 +64,7 @@ export class SharedInstances {
   /** Replication deals with their volumes. */
   private async endFailedOver(): Promise<void> {
     if (!this.thisMember.isClustered) return;
-    for (const { state, instanceId = 0, volumes } of this.store.readNow((view) => unsettledReplicasOn(view, this.thisMember.id))) {
+    for (const { state, instanceId = 0, volumes } of this.store.readNow((view) => transitionalReplicasOn(view, this.thisMember.id))) {
       const instance = this.store.readNow((view) => findInstanceById(view, instanceId));
       if (state === 'diverged' && instance !== undefined) await endFormerGuest(this.runtime, this.specs, instance, volumes);
     }

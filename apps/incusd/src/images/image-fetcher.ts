@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { imageFingerprintsOnMember, membersOfImage, noteImageMember } from '@incus/db/repositories/images/images.repository.js';
+import { imageFingerprintsOnMember, membersOfImage, recordImageMember } from '@incus/db/repositories/images/images.repository.js';
 import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
@@ -77,7 +77,7 @@ export class ImageFetcher {
       for (const node of this.peers.reachable().filter((one) => names.has(one.name))) {
         try {
           await this.files.inBuildFolder((folder) => this.fetch(node, fingerprint, folder));
-          await this.store.transaction(async (tx) => noteImageMember(tx, fingerprint, this.memberName()));
+          await this.store.transaction(async (tx) => recordImageMember(tx, fingerprint, this.memberName()));
           this.log.info({ fingerprint, from: node.name }, 'copied an image from another member');
           return await this.files.locate(fingerprint);
         } catch (error) {
@@ -112,7 +112,7 @@ export class ImageFetcher {
   }
 
   /** Resolves when the files of an image that was deleted are gone from here. */
-  async settle(fingerprint: string): Promise<void> {
+  async reconcile(fingerprint: string): Promise<void> {
     // This member may not have heard of it yet.
     await this.store.read(() => undefined);
     await this.removals.now();

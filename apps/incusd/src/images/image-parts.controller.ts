@@ -24,10 +24,10 @@ export class ImagePartsController {
     return sync();
   }
 
-  @Serves('settleImage')
-  async settle({ fingerprint }: RequestOf<'settleImage'>): Promise<AnswerTo<'settleImage'>> {
+  @Serves('reconcileImage')
+  async reconcile({ fingerprint }: RequestOf<'reconcileImage'>): Promise<AnswerTo<'reconcileImage'>> {
     requireFingerprint(fingerprint);
-    await this.fetcher.settle(fingerprint);
+    await this.fetcher.reconcile(fingerprint);
     return sync();
   }
 

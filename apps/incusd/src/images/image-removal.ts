@@ -39,7 +39,7 @@ export class ImageRemoval {
       if (last) await this.files.remove(fingerprint);
       return last;
     });
-    if (isLast) await this.settleElsewhere(fingerprint);
+    if (isLast) await this.reconcileElsewhere(fingerprint);
   }
 
   /** After a record went with another transaction: files that no record needs any more. */
@@ -50,7 +50,7 @@ export class ImageRemoval {
       await this.files.remove(fingerprint);
       return true;
     });
-    if (isGone) await this.settleElsewhere(fingerprint);
+    if (isGone) await this.reconcileElsewhere(fingerprint);
   }
 
   private isLast(fingerprint: string): Promise<boolean> {
@@ -58,8 +58,8 @@ export class ImageRemoval {
   }
 
   /** The others notice by themselves; who deleted an image may expect that it is gone from all that can be asked. */
-  private async settleElsewhere(fingerprint: string): Promise<void> {
-    for (const answer of await this.peers.callAll('settleImage', { fingerprint }, { timeoutMs: PATIENCE_MS, skipsWitnesses: true }))
+  private async reconcileElsewhere(fingerprint: string): Promise<void> {
+    for (const answer of await this.peers.callAll('reconcileImage', { fingerprint }, { timeoutMs: PATIENCE_MS, skipsWitnesses: true }))
       if ('error' in answer)
         this.log.warn(
           { err: answer.error, member: answer.node.name, fingerprint },

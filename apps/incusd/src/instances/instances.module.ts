@@ -141,12 +141,12 @@ import { BitmapsService } from './nbd/bitmaps.service.js';
 import { BlockVolumes } from './nbd/block-volumes.js';
 import { InstancePorts } from './ports/instance-ports.service.js';
 import { NbdService } from './nbd/nbd.service.js';
-import { DiskMoments } from '../storage/core/disk-moments.port.js';
-import { ChangeRecordSweeper } from './moments/change-record-sweeper.js';
-import { DiskMomentsService } from './moments/disk-moments.service.js';
-import { MomentOpener } from './moments/moment-opener.js';
-import { MomentPlanner } from './moments/moment-plan.js';
-import { PoolDisks } from './moments/pool-disks.js';
+import { DiskViews } from '../storage/core/disk-views.port.js';
+import { ChangeRecordSweeper } from './disk-views/change-record-sweeper.js';
+import { DiskViewsService } from './disk-views/disk-views.service.js';
+import { ViewOpener } from './disk-views/view-opener.js';
+import { ViewPlanner } from './disk-views/view-plan.js';
+import { PoolDisks } from './disk-views/pool-disks.js';
 import { NvramController } from './nvram/nvram.controller.js';
 import { NvramService } from './nvram/nvram.service.js';
 import { Balloons } from './guest/balloons.js';
@@ -211,11 +211,11 @@ import { MovePreviews } from './migration/move/move-previews.js';
     NbdService,
     InstancePorts,
     ChangeRecordSweeper,
-    DiskMomentsService,
-    MomentOpener,
-    MomentPlanner,
+    DiskViewsService,
+    ViewOpener,
+    ViewPlanner,
     PoolDisks,
-    { provide: DiskMoments.token, useExisting: DiskMomentsService },
+    { provide: DiskViews.token, useExisting: DiskViewsService },
     NvramService,
     ExecService,
     InstanceFiles,
@@ -336,7 +336,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
   ],
   exports: [
     InstanceAutostart,
-    DiskMoments.token,
+    DiskViews.token,
     InstanceImportService,
     InstanceDeleteService,
     RunningCopies,

@@ -170,7 +170,7 @@ export const INTERNAL_CALLS = {
   /** Answers when the member has the image's files. */
   fetchImage: { method: 'PUT', path: '/internal/cluster/images/:fingerprint', request: image, reply: nothing, isRepeatable: true },
   /** Answers when the files of a deleted image are gone from the member. */
-  settleImage: { method: 'DELETE', path: '/internal/cluster/images/:fingerprint', request: image, reply: nothing, isRepeatable: true },
+  reconcileImage: { method: 'DELETE', path: '/internal/cluster/images/:fingerprint', request: image, reply: nothing, isRepeatable: true },
   /** Status 204: an image in one file has no second part. */
   imagePart: {
     method: 'GET',

@@ -37,14 +37,14 @@ export function everyRound(store: { readonly log: Log }, everyMs: number, round:
     }
     clearTimeout(timer);
     paceMs = pace(current);
-    timer = clock.after(untilNext(paceMs), turn);
+    timer = clock.after(untilNext(paceMs), tick);
   };
   // Who was alone may have been joined. Any other change must not put off the round: there may be many of them.
   const hurry = (): void => {
     changedAt = performance.now();
     if (pace(store.log) < paceMs) schedule();
   };
-  const turn = (): void => {
+  const tick = (): void => {
     round();
     schedule();
   };

@@ -25,7 +25,7 @@ import { RescuedSnapshots } from './receiving/rescued-snapshots.js';
 import { ReplicationService } from './replication.service.js';
 import { CopySender } from './sending/copy-sender.js';
 import { CopyUpdates } from './sending/copy-updates.js';
-import { GuestMoments } from './sending/guest-moments.js';
+import { GuestViews } from './sending/guest-views.js';
 import { ReplicaRows } from './sending/replica-rows.js';
 import { ReplicationScheduler } from './sending/replication-scheduler.js';
 import { MovePreviews } from '../instances/migration/move/move-previews.js';
@@ -56,7 +56,7 @@ import { MovePreviews } from '../instances/migration/move/move-previews.js';
     ReplicationService,
     CopySender,
     CopyUpdates,
-    GuestMoments,
+    GuestViews,
     ReplicaRows,
     ReplicationScheduler,
   ],

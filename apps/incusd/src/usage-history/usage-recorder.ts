@@ -72,10 +72,10 @@ export class UsageRecorder {
     clearTimeout(this.timer);
     if (this.stopped.signal.aborted) return;
     this.paceMs = this.runtime.runningIds().length > 0 ? ROUND_MS : REST_MS;
-    this.timer = clock.after(untilNext(this.paceMs), () => void this.turn());
+    this.timer = clock.after(untilNext(this.paceMs), () => void this.tick());
   }
 
-  private async turn(): Promise<void> {
+  private async tick(): Promise<void> {
     this.paceMs = 0;
     await this.round();
     this.schedule();

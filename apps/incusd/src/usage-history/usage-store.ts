@@ -40,7 +40,7 @@ export class UsageStore {
 
   /** Writes samples at once, oldest first. */
   write(key: string, samples: readonly Sample[]): Promise<void> {
-    return this.inTurn(() => this.writeNow(key, samples));
+    return this.serially(() => this.writeNow(key, samples));
   }
 
   /**
@@ -50,13 +50,13 @@ export class UsageStore {
   async flush(): Promise<void> {
     const failures: unknown[] = [];
     const keys = [...this.unwritten.keys()];
-    for (const key of keys) await this.inTurn(() => this.flushOne(key)).catch((error: unknown) => void failures.push(error));
+    for (const key of keys) await this.serially(() => this.flushOne(key)).catch((error: unknown) => void failures.push(error));
     if (failures.length > 0) throw failures[0];
   }
 
   /** The steps of a range, up to the one that contains `endMs`. */
   read(key: string, range: UsageRange, endMs: number): Promise<Omit<UsageHistory, 'totals'>> {
-    return this.inTurn(async () => {
+    return this.serially(async () => {
       const ring = RINGS[range];
       const first = stepAt(ring, endMs) - ring.rows + 1;
       const rows = await readRows(join(this.directory, key), ring, first);
@@ -72,7 +72,7 @@ export class UsageStore {
   }
 
   remove(key: string): Promise<void> {
-    return this.inTurn(async () => {
+    return this.serially(async () => {
       this.unwritten.delete(key);
       await ifPresent(unlink(join(this.directory, key)));
     });
@@ -95,7 +95,7 @@ export class UsageStore {
   }
 
   /** One file at a time: readers see no half-done write, and the thread pool stays free for others. */
-  private inTurn<T>(work: () => Promise<T>): Promise<T> {
+  private serially<T>(work: () => Promise<T>): Promise<T> {
     const result = this.queue.then(work);
     this.queue = result.catch(() => undefined);
     return result;

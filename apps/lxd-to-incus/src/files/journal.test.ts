@@ -17,7 +17,7 @@ import { refuseForeignState } from '@incus/incusd-app/config/foreign-state.js';
 import { TakeoverJournal } from './journal.js';
 import { moveFiles, putUpSign, setAside } from './move-files.js';
 
-/** Every note is synced, which costs nothing in memory. */
+/** Every record is synced, which costs nothing in memory. */
 const MEMORY = '/dev/shm';
 
 let folder = '';
@@ -64,7 +64,7 @@ const files = (): Record<string, string> => {
 
 class Killed extends Error {}
 
-/** Dies at one write of the notes: just before it, or just after it, when what was noted is not done yet. */
+/** Dies at one write of the records: just before it, or just after it, when what was recorded is not done yet. */
 function mortal(journal: TakeoverJournal, at: number, when: 'before' | 'after'): TakeoverJournal {
   const change = journal.change.bind(journal);
   let writes = 0;
@@ -110,9 +110,9 @@ test.each(['before', 'after'] as const)('a takeover that is killed %s any of its
   let at = 1;
   for (let isDone = false; !isDone; at += 1) {
     isDone = survives(() => move(mortal(begin(), at, when)));
-    const note = TakeoverJournal.find(join(folder, 'incus'));
+    const record = TakeoverJournal.find(join(folder, 'incus'));
     // Our daemon does not begin anything with what is there.
-    if (note?.current.stage === 'moving') expect(() => refuseForeignState(join(folder, 'incus'))).toThrow('lxd-to-incus --back');
+    if (record?.current.stage === 'moving') expect(() => refuseForeignState(join(folder, 'incus'))).toThrow('lxd-to-incus --back');
     // An LXD finds its database or the sign, never an empty place for a new one.
     if (!existsSync(join(folder, 'lxd/database/global')))
       expect(readFileSync(join(folder, 'lxd/database/patch.local.sql'), 'utf8')).toContain('taken over');

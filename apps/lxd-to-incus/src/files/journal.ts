@@ -30,7 +30,7 @@ export type FileStep =
   /** Our state directory was filled after this step. Undoing it empties the directory. */
   | { readonly kind: 'fill' };
 
-export interface TakeoverNote {
+export interface TakeoverRecord {
   readonly stage: TakeoverStage;
   readonly startedAt: string;
   /** In words, such as `LXD 5.0.2`. */
@@ -74,26 +74,26 @@ const LEFT_BEHIND = 'left-behind-';
 export class TakeoverJournal {
   private constructor(
     private readonly dir: string,
-    private note: TakeoverNote,
+    private state: TakeoverRecord,
   ) {}
 
   static find(dir: string): TakeoverJournal | undefined {
     const path = takeoverJournalPath(dir);
-    return existsSync(path) ? new TakeoverJournal(dir, JSON.parse(readFileSync(path, 'utf8')) as TakeoverNote) : undefined;
+    return existsSync(path) ? new TakeoverJournal(dir, JSON.parse(readFileSync(path, 'utf8')) as TakeoverRecord) : undefined;
   }
 
-  static begin(dir: string, note: Omit<TakeoverNote, 'stage' | 'steps' | 'shifted' | 'isShifted'>): TakeoverJournal {
-    const journal = new TakeoverJournal(dir, { ...note, stage: 'preparing', steps: [], shifted: [], isShifted: false });
+  static begin(dir: string, state: Omit<TakeoverRecord, 'stage' | 'steps' | 'shifted' | 'isShifted'>): TakeoverJournal {
+    const journal = new TakeoverJournal(dir, { ...state, stage: 'preparing', steps: [], shifted: [], isShifted: false });
     journal.save();
     return journal;
   }
 
-  get current(): TakeoverNote {
-    return this.note;
+  get current(): TakeoverRecord {
+    return this.state;
   }
 
-  change(changes: Partial<TakeoverNote>): void {
-    this.note = { ...this.note, ...changes };
+  change(changes: Partial<TakeoverRecord>): void {
+    this.state = { ...this.state, ...changes };
     this.save();
   }
 
@@ -111,7 +111,7 @@ export class TakeoverJournal {
    */
   exchange(folder: string, aside: string, file: string, content: string): void {
     if (!existsSync(folder)) return;
-    this.change({ steps: [...this.note.steps, { kind: 'rename', from: folder, to: aside }, { kind: 'create', path: folder }] });
+    this.change({ steps: [...this.state.steps, { kind: 'rename', from: folder, to: aside }, { kind: 'create', path: folder }] });
     mkdirSync(standIn(folder), { recursive: true, mode: 0o700 });
     writeFileSync(join(standIn(folder), file), content, { flush: true });
     renameSync(folder, aside);
@@ -125,7 +125,7 @@ export class TakeoverJournal {
 
   /** Undoes all steps, newest first. Each leaves the journal once it is undone, so an interruption is safe. */
   undo(): void {
-    for (let steps = this.note.steps; steps.length > 0; steps = this.note.steps) {
+    for (let steps = this.state.steps; steps.length > 0; steps = this.state.steps) {
       const [last] = steps.slice(-1);
       if (last?.kind === 'create') removeStandIn(last.path);
       else if (last?.kind === 'fill') this.empty();
@@ -148,7 +148,7 @@ export class TakeoverJournal {
   keepNewPools(): string | undefined {
     const after = join(takeoverDirectory(this.dir), 'after');
     if (!POOL_DIRECTORIES.some((name) => existsSync(join(after, name)) && readdirSync(join(after, name)).length > 0)) return undefined;
-    const kept = join(this.dir, `${LEFT_BEHIND}${this.note.startedAt}`);
+    const kept = join(this.dir, `${LEFT_BEHIND}${this.state.startedAt}`);
     renameSync(after, kept);
     return kept;
   }
@@ -160,14 +160,14 @@ export class TakeoverJournal {
   }
 
   private add(step: FileStep): void {
-    this.change({ steps: [...this.note.steps, step] });
+    this.change({ steps: [...this.state.steps, step] });
   }
 
   private save(): void {
     const path = takeoverJournalPath(this.dir);
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     try {
-      writeFileSync(`${path}.new`, `${JSON.stringify(this.note, undefined, 2)}\n`, { mode: 0o600, flush: true });
+      writeFileSync(`${path}.new`, `${JSON.stringify(this.state, undefined, 2)}\n`, { mode: 0o600, flush: true });
     } catch (error) {
       throw faultFrom(`Could not write ${path}. Make room there, and run "lxd-to-incus --back"`, error);
     }

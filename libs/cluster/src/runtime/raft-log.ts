@@ -297,18 +297,18 @@ export class RaftLog implements ReplicatedLog {
         return this.calls.failed(message.id, faultOf(message.fault));
       case 'apply': {
         const commands = unpack(message.commands).map((command, at) => ({ index: message.indices[at] ?? 0, command }));
-        return this.inTurn(message.id, async (sink) => {
+        return this.serially(message.id, async (sink) => {
           if (commands.length > 0) await sink.apply(commands);
           this.appliedTo(message.upTo);
         });
       }
       case 'install-snapshot':
-        return this.inTurn(message.id, async (sink) => {
+        return this.serially(message.id, async (sink) => {
           await sink.installSnapshot(message.path);
           this.appliedTo(message.index);
         });
       case 'reset':
-        return this.inTurn(message.id, async (sink) => {
+        return this.serially(message.id, async (sink) => {
           await sink.reset();
           this.applied = 0;
         });
@@ -322,7 +322,7 @@ export class RaftLog implements ReplicatedLog {
   }
 
   /** The store is given one thing at a time. Its failure is final. */
-  private inTurn(id: number, work: (sink: LogSink) => Promise<void>): void {
+  private serially(id: number, work: (sink: LogSink) => Promise<void>): void {
     this.working = this.working.then(async () => {
       if (this.sink === undefined || this.failure !== undefined) return;
       try {

@@ -3,7 +3,7 @@ import { invariant } from '@incus/base/invariant.js';
 import { Connection } from '../sqlite/connection.js';
 import type { LogPeer } from '@incus/cluster/ports/replicated-log.js';
 import { migrate, type Migration } from '../migrations/migrate.js';
-import { beforeJoin, JOIN_TABLE, type JoinNote, readJoinNote, writeJoinNote } from './join-note.js';
+import { beforeJoin, JOIN_TABLE, type JoinRecord, readJoinRecord, writeJoinRecord } from './join-record.js';
 import { JournalTable } from './journal-table.js';
 
 /** Every new step needs `awaitsSchema`: the previous release does not open a database with a step that it does not know. */
@@ -216,17 +216,17 @@ export class LocalStore {
   }
 
   /** Set while this server joins a cluster, and after that was interrupted. */
-  joinNote(): JoinNote | undefined {
-    return readJoinNote(this.connection);
+  joinRecord(): JoinRecord | undefined {
+    return readJoinRecord(this.connection);
   }
 
   /** To be called before a join leaves any trace here. */
-  noteJoin(note: Omit<JoinNote, 'isCompleting'>): void {
-    writeJoinNote(this.connection, note, this.logPlace(), this.config());
+  recordJoin(record: Omit<JoinRecord, 'isCompleting'>): void {
+    writeJoinRecord(this.connection, record, this.logPlace(), this.config());
     this.checkpoint();
   }
 
-  /** In one step: the next start is that of a member of the cluster, unless the note is still there. */
+  /** In one step: the next start is that of a member of the cluster, unless the record is still there. */
   enterCluster(place: LogPlace, addresses: Readonly<Record<string, string>>): void {
     this.connection.raw.transaction(() => {
       this.connection.run('UPDATE raft_log SET folder = ?, listen = ?', place.folder, place.listen);
@@ -236,12 +236,12 @@ export class LocalStore {
   }
 
   /** From here on only the cluster knows whether this server is a member. */
-  noteJoinCompletes(): void {
+  recordJoinCompletes(): void {
     this.connection.run('UPDATE joining SET completing = 1');
     this.checkpoint();
   }
 
-  clearJoinNote(): void {
+  clearJoinRecord(): void {
     this.connection.run('DELETE FROM joining');
     this.checkpoint();
   }
@@ -284,12 +284,12 @@ export class LocalStore {
   }
 
   /** Whether the database does not know yet who was given up. */
-  hasUnsettled(): boolean {
+  hasUnrecovered(): boolean {
     return this.connection.get('SELECT 1 FROM raft_forgotten WHERE is_settled = 0') !== undefined;
   }
 
   /** The database has given them up, too. */
-  settleGivenUp(): void {
+  markGivenUpRecovered(): void {
     this.connection.run('UPDATE raft_forgotten SET is_settled = 1');
     this.checkpoint();
   }

@@ -58,7 +58,7 @@ export class OfflineMember {
     const { connection } = this.local;
     connection.raw.transaction(() => {
       this.local.replaceRaftNodes(nodes);
-      for (const { member, oldAddress, address, raftAddress } of moves) noteMove(connection, member, oldAddress, address, raftAddress);
+      for (const { member, oldAddress, address, raftAddress } of moves) recordMove(connection, member, oldAddress, address, raftAddress);
       if (own === undefined) return;
       connection.run("UPDATE config SET value = ? WHERE key = 'cluster.https_address'", own.address);
       connection.run("UPDATE config SET value = ? WHERE key = 'core.https_address' AND value = ?", apiAddress(own), own.oldAddress);
@@ -90,7 +90,7 @@ function apiAddress({ oldAddress, address }: RaftMove): string {
 }
 
 /** An earlier move that never got into the database keeps what the database has. */
-function noteMove(connection: Connection, member: string, oldAddress: string, address: string, raftAddress: string): void {
+function recordMove(connection: Connection, member: string, oldAddress: string, address: string, raftAddress: string): void {
   connection.run(
     `INSERT INTO raft_moves (member, old_address, address, raft_address) VALUES (?, ?, ?, ?)
      ON CONFLICT (member) DO UPDATE SET address = excluded.address, raft_address = excluded.raft_address`,

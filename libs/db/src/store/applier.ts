@@ -6,7 +6,7 @@ import { overtakenAgain } from './course.js';
 import { judgedBefore, refuse, remember } from './history.js';
 import { smallerOutcomes } from './large-deletions.js';
 import { schemaVersion, takeStep } from '../migrations/migrate.js';
-import type { Overtaken } from './row-turns.js';
+import type { Overtaken } from './row-locks.js';
 import { STORE_RULES, type StoreRules } from './rules.js';
 import type { Commit, Revision } from './store.types.js';
 import { Tables } from './table-facts.js';

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Fault } from '@incus/base/fault.js';
 import { InvariantError } from '@incus/base/invariant.js';
 import { IdsExhausted } from './id-allocator.js';
-import type { Overtaken } from './row-turns.js';
+import type { Overtaken } from './row-locks.js';
 
 /** What is kept from one run of a transaction's work to the next. */
 export interface Course {

@@ -70,8 +70,8 @@ export class Proposals {
    * @param calledMs As for {@link carry}.
    * @throws Fault `unavailable`
    */
-  async awaitTurn(turn: Promise<void>, calledMs: number): Promise<void> {
-    const its = turn.then(() => true);
+  async awaitLock(granted: Promise<void>, calledMs: number): Promise<void> {
+    const its = granted.then(() => true);
     for (let isIts = false; ; ) {
       const leftMs = this.endOf(calledMs, Number.POSITIVE_INFINITY) - performance.now();
       if (leftMs <= 0) throw this.givenUp(false);

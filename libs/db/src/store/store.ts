@@ -16,7 +16,7 @@ import { StaleReads } from './stale-reads.js';
 import type { Commit, CommitCheck, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
 import { Subscribers } from './subscribers.js';
 import { Transactions } from './transactions.js';
-import { Turns } from './turns.js';
+import { WriterLock } from './writer-lock.js';
 import { viewOf } from './views.js';
 import { encodeCommand } from './write-set.js';
 import { peekCaptured } from './capture.js';
@@ -61,7 +61,7 @@ const APPLY_BATCH = 128;
  * 3. Watchers hear of every commit exactly once, in revision order, after it is durable.
  */
 export class Store implements LogSink {
-  private readonly turns = new Turns();
+  private readonly writerLock = new WriterLock();
   private readonly subscribers = new Subscribers();
   private readonly proposals: Proposals;
   private readonly transactions: Transactions;
@@ -106,7 +106,7 @@ export class Store implements LogSink {
       (member) => this.nameOf(member),
     );
     this.transactions = new Transactions(this.proposals, {
-      turns: this.turns,
+      writerLock: this.writerLock,
       location: options.location,
       replica: () => this.replica,
       revision: () => this.current,
@@ -428,7 +428,7 @@ export class Store implements LogSink {
     await Promise.allSettled(this.running);
     await this.engine.close();
     this.forgetFormer();
-    await this.turns.run(true, () => this.replica.close());
+    await this.writerLock.run(true, () => this.replica.close());
   }
 
   // --- LogSink -----------------------------------------------------------------------------------------------------------------
@@ -440,7 +440,7 @@ export class Store implements LogSink {
   async apply(commands: readonly CommittedCommand[]): Promise<void> {
     for (let from = 0; from < commands.length; from += APPLY_BATCH) {
       const batch = commands.slice(from, from + APPLY_BATCH);
-      await this.untilItFits(() => this.turns.run(true, () => this.applyBatch(batch)));
+      await this.untilItFits(() => this.writerLock.run(true, () => this.applyBatch(batch)));
     }
   }
 
@@ -531,7 +531,7 @@ export class Store implements LogSink {
   }
 
   private replace(hasSnapshot: boolean, cluster = this.replica.cluster): Promise<void> {
-    return this.turns.run(true, async () => {
+    return this.writerLock.run(true, async () => {
       const before = this.current;
       this.replica = await this.replica.replacedBy(hasSnapshot, cluster);
       const { revision } = this.replica.recorded;

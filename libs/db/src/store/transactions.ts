@@ -8,9 +8,9 @@ import { type Course, mayBeStale, nameOf, newCourse, overtakenAgain } from './co
 import { IdAllocator, IdsExhausted, isKeyUsed, reserveBlock } from './id-allocator.js';
 import type { Proposals } from './proposals.js';
 import type { Replica } from './replica.js';
-import { RowTurns } from './row-turns.js';
+import { RowLocks } from './row-locks.js';
 import type { CommittedEvent, Revision, Tx } from './store.types.js';
-import type { Turns } from './turns.js';
+import type { WriterLock } from './writer-lock.js';
 import { txOf } from './views.js';
 import { encodeCommand, isTooLarge, type Outcome, tooLarge, type WriteSet } from './write-set.js';
 
@@ -18,7 +18,7 @@ import { encodeCommand, isTooLarge, type Outcome, tooLarge, type WriteSet } from
 const KEYS_MIN = 64;
 /** More rows of one table in one transaction are a mistake. */
 const KEYS_MAX = 65_536;
-/** Everybody has a turn, see `RowTurns`; a transaction that is overtaken for so long has met a mistake. */
+/** Every transaction gets its locks, see `RowLocks`; a transaction that is overtaken for so long has met a mistake. */
 const OVERTAKEN_MS_MAX = 60_000;
 /** More often than contention explains: whatever it is, the CPU is not to be kept busy with it. */
 const TIMES_WITHOUT_PAUSE = 10;
@@ -27,7 +27,7 @@ const OVERTAKEN_PAUSE_MS = 50;
 /** The store that transactions run in. */
 export interface ChangedStore {
   /** Of the writing connection. */
-  readonly turns: Turns;
+  readonly writerLock: WriterLock;
   /** This member's name. */
   readonly location: (() => string) | undefined;
   replica(): Replica;
@@ -49,7 +49,7 @@ interface Attempt<T> {
 
 /** This member's transactions, from the call to the verdict. */
 export class Transactions {
-  private readonly rowTurns = new RowTurns();
+  private readonly rowLocks = new RowLocks();
   private ids = new IdAllocator();
   /** Write-sets between their work and their verdict. */
   private undecided = 0;
@@ -63,8 +63,8 @@ export class Transactions {
 
   /** What the log brought, of whichever member. */
   judged(verdict: Verdict): void {
-    if (verdict.kind === 'certified' && verdict.overtaken !== undefined) this.rowTurns.through(verdict.overtaken.first);
-    if (verdict.kind === 'conflict' && verdict.refused !== undefined) this.rowTurns.refused(verdict.refused.as, verdict.refused.rows);
+    if (verdict.kind === 'certified' && verdict.overtaken !== undefined) this.rowLocks.through(verdict.overtaken.first);
+    if (verdict.kind === 'conflict' && verdict.refused !== undefined) this.rowLocks.refused(verdict.refused.as, verdict.refused.rows);
     if ('id' in verdict) this.proposals.came(verdict.id, verdict.kind === 'repeated' ? 'certified' : verdict.kind);
   }
 
@@ -93,8 +93,8 @@ export class Transactions {
           return done.result;
         } catch (error) {
           if (!(error instanceof IdsExhausted)) throw error;
-          // The reservation is a transaction of its own, and must not wait for this one's turn.
-          this.rowTurns.leave(nameOf(course));
+          // The reservation is a transaction of its own, and must not wait for this one's locks.
+          this.rowLocks.leave(nameOf(course));
           await this.reserve(error.table, reserved, calledMs);
         }
       }
@@ -103,7 +103,7 @@ export class Transactions {
       this.outcomes.failed++;
       throw error;
     } finally {
-      this.rowTurns.leave(nameOf(course));
+      this.rowLocks.leave(nameOf(course));
     }
   }
 
@@ -112,7 +112,7 @@ export class Transactions {
     const base = this.store.revision();
     let attempt: Attempt<T>;
     try {
-      attempt = await this.store.turns.run(false, () => this.runOnce(work, course));
+      attempt = await this.store.writerLock.run(false, () => this.runOnce(work, course));
     } catch (error) {
       // A refusal that rests on what this replica did not have yet would be a wrong one.
       if (mayBeStale(error) && (await this.isBehind(base, course))) return undefined;
@@ -120,13 +120,13 @@ export class Transactions {
     }
     const { proposal } = attempt;
     if (proposal === undefined) return (await this.isBehind(base, course)) ? undefined : attempt;
-    const turn = this.rowTurns.admit(nameOf(course), proposal.rows);
-    if (turn === undefined) return (await this.isCertified(proposal.command, course)) ? attempt : undefined;
+    const granted = this.rowLocks.admit(nameOf(course), proposal.rows);
+    if (granted === undefined) return (await this.isCertified(proposal.command, course)) ? attempt : undefined;
     this.undecided--;
     try {
-      await this.proposals.awaitTurn(turn, course.calledMs);
+      await this.proposals.awaitLock(granted, course.calledMs);
     } catch (error) {
-      this.rowTurns.withdraw(nameOf(course));
+      this.rowLocks.withdraw(nameOf(course));
       throw error;
     }
     return undefined;
@@ -143,7 +143,7 @@ export class Transactions {
     // A write-set is judged once, and the next one is another. What was before this one in the log is here.
     course.id = randomUUID();
     course.isCurrent = true;
-    this.rowTurns.end(nameOf(course));
+    this.rowLocks.end(nameOf(course));
     return false;
   }
 

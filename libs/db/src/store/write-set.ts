@@ -2,7 +2,7 @@ import { type Fault, invalid } from '@incus/base/fault.js';
 import { STORED_FORMATS } from '@incus/base/stored-formats.js';
 import type { CapturedChange } from './capture.js';
 import type { SqlValue } from '../sqlite/connection.js';
-import type { Overtaken } from './row-turns.js';
+import type { Overtaken } from './row-locks.js';
 import type { CommittedEvent, Revision } from './store.types.js';
 import type { StatementMode, TracedStatement } from './trace.js';
 

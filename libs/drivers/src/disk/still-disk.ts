@@ -1,9 +1,9 @@
-import type { DiskMoment } from './disk-moment.js';
-import { openFileMoment } from './file-moment.js';
+import type { DiskView } from './disk-view.js';
+import { openFileView } from './file-view.js';
 
 /** Reads a disk that nothing writes to, such as that of a snapshot. */
-export async function withStillDisk<T>(path: string, work: (disk: DiskMoment) => Promise<T>): Promise<T> {
-  const disk = await openFileMoment(path);
+export async function withStillDisk<T>(path: string, work: (disk: DiskView) => Promise<T>): Promise<T> {
+  const disk = await openFileView(path);
   try {
     return await work(disk);
   } finally {

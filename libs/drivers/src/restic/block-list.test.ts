@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { Seeded } from '../../../../test/simulation/seeded.js';
-import { momentOf } from '../../../../test/fixtures/disk-moment.js';
+import { viewOf } from '../../../../test/fixtures/disk-view.js';
 import { blockBytesFor, BlockList } from './block-list.js';
 
 const BLOCK = 65_536;
@@ -14,26 +14,26 @@ test('a list that follows the changed ranges equals one of the whole disk, and r
   const random = new Seeded(29);
   for (let round = 0; round < 30; round++) {
     const disk = Buffer.alloc(random.between(1, 20 * BLOCK), 1);
-    const earlier = await BlockList.of(momentOf(disk), undefined, order);
+    const earlier = await BlockList.of(viewOf(disk), undefined, order);
     const starts = Array.from({ length: random.below(5) }, () => random.below(disk.length)).sort((a, b) => a - b);
     const changed = starts.map((start) => ({ start, end: Math.min(start + random.between(1, 2 * BLOCK), disk.length) }));
     for (const { start, end } of changed) disk.fill(random.below(3), start, end);
-    const moment = momentOf(disk, changed);
-    expect(idsOf(await BlockList.of(moment, earlier, order))).toEqual(idsOf(await BlockList.of(momentOf(disk), undefined, order)));
-    expect(moment.readBytes).toBeLessThanOrEqual(changed.length * 3 * BLOCK);
+    const view = viewOf(disk, changed);
+    expect(idsOf(await BlockList.of(view, earlier, order))).toEqual(idsOf(await BlockList.of(viewOf(disk), undefined, order)));
+    expect(view.readBytes).toBeLessThanOrEqual(changed.length * 3 * BLOCK);
   }
 });
 
 test('changes count for nothing after the disk has grown', async () => {
-  const earlier = await BlockList.of(momentOf(Buffer.alloc(BLOCK, 1)), undefined, order);
-  const moment = momentOf(Buffer.alloc(2 * BLOCK, 2), []);
-  await BlockList.of(moment, earlier, order);
-  expect(moment.readBytes).toBe(2 * BLOCK);
+  const earlier = await BlockList.of(viewOf(Buffer.alloc(BLOCK, 1)), undefined, order);
+  const view = viewOf(Buffer.alloc(2 * BLOCK, 2), []);
+  await BlockList.of(view, earlier, order);
+  expect(view.readBytes).toBe(2 * BLOCK);
 });
 
 test('equal blocks are served once, and zeros not at all', async () => {
   const disk = Buffer.concat([7, 0, 7, 8, 7].map((byte) => Buffer.alloc(BLOCK, byte)));
-  expect([...(await BlockList.of(momentOf(disk), undefined, order)).distinct()]).toEqual([0, 3]);
+  expect([...(await BlockList.of(viewOf(disk), undefined, order)).distinct()]).toEqual([0, 3]);
 });
 
 test('a disk has at most a million blocks up to 8 TiB', () => {
@@ -46,7 +46,7 @@ test('a stored list comes back, and a damaged one does not', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'block-list-'));
   const path = join(folder, 'list');
   try {
-    const list = await BlockList.of(momentOf(Buffer.alloc(3 * BLOCK, 5)), undefined, order);
+    const list = await BlockList.of(viewOf(Buffer.alloc(3 * BLOCK, 5)), undefined, order);
     await list.save(path, 'monday');
     const loaded = await BlockList.load(path);
     expect([loaded?.mark, loaded && idsOf(loaded.list)]).toEqual(['monday', idsOf(list)]);

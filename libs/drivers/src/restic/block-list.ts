@@ -3,7 +3,7 @@ import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
-import type { ByteRange, DiskMoment } from '../disk/disk-moment.js';
+import type { ByteRange, DiskView } from '../disk/disk-view.js';
 import { ifPresent } from '../host/files/if-present.js';
 import { jsonOf } from './restic-complaints.js';
 
@@ -31,7 +31,7 @@ export interface ReadOrder {
 const HeaderSchema = z.object({ bytes: z.number().int(), mark: z.string(), sum: z.string() });
 const digest = (content: Buffer): Buffer => createHash('sha256').update(content).digest();
 
-/** The SHA-256 of each block of a disk at one moment, which is also the block's name in a repository. A block of zeros has none. */
+/** The SHA-256 of each block of a disk at one instant, which is also the block's name in a repository. A block of zeros has none. */
 export class BlockList {
   readonly blockBytes: number;
   readonly count: number;
@@ -47,10 +47,10 @@ export class BlockList {
   }
 
   /** Reads the blocks that have changed since `earlier`; without it, or where the changes are not known, all data. */
-  static async of(moment: DiskMoment, earlier: BlockList | undefined, order: ReadOrder): Promise<BlockList> {
-    const changed = earlier?.bytes === moment.bytes ? moment.changed : undefined;
-    const list = new BlockList(moment.bytes, changed && earlier && Buffer.from(earlier.ids));
-    await list.read(moment, changed?.() ?? moment.data(), order);
+  static async of(view: DiskView, earlier: BlockList | undefined, order: ReadOrder): Promise<BlockList> {
+    const changed = earlier?.bytes === view.bytes ? view.changed : undefined;
+    const list = new BlockList(view.bytes, changed && earlier && Buffer.from(earlier.ids));
+    await list.read(view, changed?.() ?? view.data(), order);
     return list;
   }
 
@@ -66,7 +66,7 @@ export class BlockList {
     return list.count * ID_BYTES === ids.length ? { list, mark: header.mark } : undefined;
   }
 
-  /** @param mark Names the moment. */
+  /** @param mark Names the view. */
   async save(path: string, mark: string): Promise<void> {
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });
     const header = JSON.stringify({ bytes: this.bytes, mark, sum: digest(this.ids).toString('hex') });
@@ -105,11 +105,11 @@ export class BlockList {
     }
   }
 
-  private async read(moment: DiskMoment, ranges: AsyncIterable<ByteRange>, { signal, onProgress }: ReadOrder): Promise<void> {
+  private async read(view: DiskView, ranges: AsyncIterable<ByteRange>, { signal, onProgress }: ReadOrder): Promise<void> {
     const [zeros, reused] = [Buffer.alloc(this.blockBytes), Buffer.allocUnsafe(Math.max(READ_BYTES, this.blockBytes))];
     for await (const { start, end } of this.steps(ranges)) {
       signal.throwIfAborted();
-      const content = await moment.read(start, end - start, reused);
+      const content = await view.read(start, end - start, reused);
       if (content.length !== end - start) throw new Fault('internal', `The disk ends before byte ${end}`);
       for (let at = 0; at < content.length; at += this.blockBytes) {
         const block = content.subarray(at, at + this.blockBytes);

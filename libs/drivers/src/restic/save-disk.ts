@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setImmediate as breathe } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { DISK_FILE } from '../disk/disk-file.js';
-import type { DiskMoment } from '../disk/disk-moment.js';
+import type { DiskView } from '../disk/disk-view.js';
 import { BLOCK_BYTES_MAX, type BlockList } from './block-list.js';
 import { eachLine, type Restic } from './restic.js';
 import type { SavedSnapshot, SaveOrder } from './save-files.js';
@@ -12,12 +12,12 @@ import { blobOf, servedTree, type TreeEntry } from './served-tree.js';
 import { INDEX_NAME, VOLUME_NAME } from './volume-stage.js';
 
 export interface DiskOrder extends SaveOrder {
-  readonly moment: DiskMoment;
+  readonly view: DiskView;
   /** RFC 3339. */
   readonly time: string;
-  /** Of the moment. */
+  /** Of the view. */
   readonly blocks: BlockList;
-  /** Of an earlier moment. The repository probably has its blocks; those that it lacks are read too. */
+  /** Of an earlier view. The repository probably has its blocks; those that it lacks are read too. */
   readonly earlier: BlockList | undefined;
   readonly sideFiles: readonly TreeEntry[];
 }
@@ -76,7 +76,7 @@ async function copyFrom(restic: Restic, source: ServedRepository, order: DiskOrd
 }
 
 /** New blocks have packs of their own, so that restic reads no others between them. */
-async function blockPacks({ blocks, earlier, moment, onProgress }: DiskOrder): Promise<{ packs: ServedPack[]; added: number }> {
+async function blockPacks({ blocks, earlier, view, onProgress }: DiskOrder): Promise<{ packs: ServedPack[]; added: number }> {
   const sorted = new Uint32Array(blocks.count);
   let [newEnd, oldStart, added, sent] = [0, sorted.length, 0, 0];
   for (const block of blocks.distinct()) {
@@ -92,7 +92,7 @@ async function blockPacks({ blocks, earlier, moment, onProgress }: DiskOrder): P
     length: blocks.length(block),
     async *content() {
       const at = block * blocks.blockBytes;
-      const content = await moment.read(at, this.length);
+      const content = await view.read(at, this.length);
       if (isOld && sha256(content) !== this.id) throw new StaleBlockList(at);
       onProgress((sent += content.length), Math.max(sent, added));
       yield content;

@@ -27,7 +27,7 @@ const POLL_MS_PER_HOST = 2000;
 /** A browser has six connections to a server. These requests take two, so that the user's own do not wait. */
 const lanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
 
-function inTurn<T>(work: () => Promise<T>): Promise<T> {
+function serially<T>(work: () => Promise<T>): Promise<T> {
   const result = lanes.shift()!.then(work, work);
   lanes.push(result);
   return result;
@@ -39,7 +39,7 @@ function useOfEach<Reply, T>(hosts: readonly Host[], urlOf: (host: Host) => stri
     queries: asked.map((host) => ({
       queryKey: ['of-host', urlOf(host)],
       queryFn: async ({ signal }: { signal: AbortSignal }) =>
-        reduce((await inTurn(() => client.getEvenIfStale<Reply>(urlOf(host), { signal }))).value),
+        reduce((await serially(() => client.getEvenIfStale<Reply>(urlOf(host), { signal }))).value),
       staleTime: POLL_MS_MIN,
       refetchInterval: Math.max(POLL_MS_MIN, asked.length * POLL_MS_PER_HOST),
       retry: false,

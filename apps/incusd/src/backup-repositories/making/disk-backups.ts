@@ -6,7 +6,7 @@ import { invariant } from '@incus/base/invariant.js';
 import { Locks } from '@incus/base/locks.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { BlockList } from '@incus/drivers/restic/block-list.js';
 import { saveDisk, StaleBlockList } from '@incus/drivers/restic/save-disk.js';
@@ -17,7 +17,7 @@ import { Settings } from '../../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { refOf } from '../../storage/core/volume-names.js';
 import { StoreOf } from '../../store.port.js';
-import { DiskMoments } from '../../storage/core/disk-moments.port.js';
+import { DiskViews } from '../../storage/core/disk-views.port.js';
 import type { Subject } from '../core/subjects.js';
 import type { BackupOrder, WorkOrder } from '../core/work-order.js';
 import { quiesces } from './file-backups.js';
@@ -25,12 +25,12 @@ import { type Description, SubjectDescriptions } from './subject-descriptions.js
 
 const READER = 'backup';
 
-interface Reading {
-  readonly moment: DiskMoment;
+interface DiskRead {
+  readonly view: DiskView;
   readonly time: string;
-  /** Of the previous reading, for whichever repository. */
+  /** Of the previous read, for whichever repository. */
   readonly earlier: BlockList | undefined;
-  /** Stores the list of this moment for the next reading. */
+  /** Stores the list of this view for the next read. */
   readonly keep: (blocks: BlockList) => Promise<void>;
 }
 
@@ -43,7 +43,7 @@ export class DiskBackups {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(Settings.token) private readonly settings: Settings,
-    @DiskMoments private readonly moments: DiskMoments,
+    @DiskViews private readonly views: DiskViews,
     @Inject(SubjectDescriptions) private readonly descriptions: SubjectDescriptions,
   ) {}
 
@@ -51,19 +51,19 @@ export class DiskBackups {
     const { restic, progress, signal } = order;
     let described = this.descriptions.of(subject);
     let sideFiles: TreeEntry[] = [];
-    const atMoment = async (): Promise<void> => {
+    const atInstant = async (): Promise<void> => {
       described = this.descriptions.of(subject);
       const { pool, volume } = described;
       if (subject.kind === 'instance') sideFiles = await readSideFiles(pool.driver.volumes.path(pool.spec, refOf(volume)));
     };
     try {
-      return await this.read(described, { quiesce: quiesces(described), atMoment, signal }, async ({ moment, time, earlier, keep }) => {
-        const blocks = await BlockList.of(moment, order.full ? undefined : earlier, {
+      return await this.read(described, { quiesce: quiesces(described), atInstant, signal }, async ({ view, time, earlier, keep }) => {
+        const blocks = await BlockList.of(view, order.full ? undefined : earlier, {
           signal,
           onProgress: progress.step('Reading the disk'),
         });
         const shown = { onProgress: progress.step('Storing blocks'), onLocked: progress.onLocked };
-        const saved = await saveDisk(restic, { ...described, ...shown, moment, time, blocks, earlier, sideFiles, signal });
+        const saved = await saveDisk(restic, { ...described, ...shown, view, time, blocks, earlier, sideFiles, signal });
         await keep(blocks);
         return saved;
       });
@@ -78,10 +78,10 @@ export class DiskBackups {
    * right in any case. @returns How many blocks differ. Undefined: it would read everything anyway.
    */
   compare(subject: Subject, { progress, signal }: Pick<WorkOrder, 'progress' | 'signal'>): Promise<number | undefined> {
-    return this.read(this.descriptions.of(subject), { quiesce: false, signal }, async ({ moment, earlier, keep }) => {
-      if (moment.changed === undefined || earlier?.bytes !== moment.bytes) return undefined;
-      const believed = await BlockList.of(moment, earlier, { signal, onProgress: () => undefined });
-      const real = await BlockList.of(moment, undefined, { signal, onProgress: progress.step(`Comparing ${subject.name}`) });
+    return this.read(this.descriptions.of(subject), { quiesce: false, signal }, async ({ view, earlier, keep }) => {
+      if (view.changed === undefined || earlier?.bytes !== view.bytes) return undefined;
+      const believed = await BlockList.of(view, earlier, { signal, onProgress: () => undefined });
+      const real = await BlockList.of(view, undefined, { signal, onProgress: progress.step(`Comparing ${subject.name}`) });
       await keep(real);
       let wrong = 0;
       for (let block = 0; block < real.count; block++) if (!real.isSame(block, believed)) wrong++;
@@ -100,16 +100,16 @@ export class DiskBackups {
 
   private read<T>(
     { volume }: Description,
-    request: { readonly quiesce: boolean; readonly atMoment?: () => Promise<void>; readonly signal: AbortSignal },
-    work: (reading: Reading) => Promise<T>,
+    request: { readonly quiesce: boolean; readonly atInstant?: () => Promise<void>; readonly signal: AbortSignal },
+    work: (read: DiskRead) => Promise<T>,
   ): Promise<T> {
     return this.locks.run(String(volume.id), async () => {
       const [path, mark] = [this.listOf(volume.id), randomUUID()];
       const stored = await BlockList.load(path);
       const disks = [{ volume, reader: READER, mark, since: stored?.mark }];
-      return this.moments.read({ ...request, disks }, ([moment]) => {
-        invariant(moment !== undefined, 'each disk has a moment');
-        return work({ moment, time: new Date().toISOString(), earlier: stored?.list, keep: (blocks) => blocks.save(path, mark) });
+      return this.views.read({ ...request, disks }, ([view]) => {
+        invariant(view !== undefined, 'each disk has a view');
+        return work({ view, time: new Date().toISOString(), earlier: stored?.list, keep: (blocks) => blocks.save(path, mark) });
       });
     });
   }

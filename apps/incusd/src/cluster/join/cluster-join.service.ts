@@ -38,7 +38,7 @@ export class ClusterJoin {
   /**
    * 1. Nothing changes before both sides have reported their problems.
    * 2. A failure before the last transaction is undone on both sides. That transaction makes this server a member and spends the token.
-   * 3. After a crash, a note tells the next start what to undo, or to ask the cluster (`interrupted-join.ts`).
+   * 3. After a crash, a record tells the next start what to undo, or to ask the cluster (`interrupted-join.ts`).
    * 4. No other operation may run during the join, since its database would be replaced under it.
    * @param put Has no token if this server was trusted before (`POST /1.0/certificates`).
    * @param operation The operation of this join.

@@ -51,7 +51,7 @@ export class JoinEntry {
     const former = this.local.logPlace();
     const content = await this.follow(undo, introducers, admission, { ...application, member });
     if (!application.isWitness) await this.content.enter(admission.nodeId, content, own, put.member_config ?? []);
-    this.local.noteJoinCompletes();
+    this.local.recordJoinCompletes();
     let notices: string[] = [];
     try {
       await this.store.transaction(async (tx) => {
@@ -64,7 +64,7 @@ export class JoinEntry {
       if (!(await introducers.hasJoinedAfterAll(member, this.log))) throw error;
     }
     undo.commit();
-    this.local.clearJoinNote();
+    this.local.clearJoinRecord();
     if (notices.length > 0) {
       operation.updateMetadata({ x_notices: notices } satisfies ClusterNotices);
       this.log.warn({ notices }, 'some former settings of this member were not restored');
@@ -84,8 +84,8 @@ export class JoinEntry {
     const { member, raftAddress, address } = application;
     const config = this.local.config();
     const place = { folder: admission.etcd === undefined ? `raft-${member.slice(0, 8)}` : newEtcdFolder(), listen: raftAddress };
-    this.local.noteJoin({ member, folder: place.folder, addresses, certificate: admission.certificate });
-    undo.add('delete the note about the join', () => this.local.takeBackJoin());
+    this.local.recordJoin({ member, folder: place.folder, addresses, certificate: admission.certificate });
+    undo.add('delete the record of the join', () => this.local.takeBackJoin());
     undo.add('remove the pools of the cluster', () => this.content.release(false));
     await this.content.hold();
     const content = await this.logs.toCluster(undo, place, member, admission);

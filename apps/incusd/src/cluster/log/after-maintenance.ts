@@ -29,7 +29,7 @@ export class AfterMaintenance {
 
   /** Runs in the background: the daemon has to start without a quorum, too. */
   start(): void {
-    if (this.local.moves().length === 0 && !this.local.hasUnsettled()) return;
+    if (this.local.moves().length === 0 && !this.local.hasUnrecovered()) return;
     void this.attempts.now();
   }
 
@@ -49,7 +49,7 @@ export class AfterMaintenance {
       );
     });
     for (const move of moves) this.local.forgetMove(move.member);
-    this.local.settleGivenUp();
+    this.local.markGivenUpRecovered();
     this.log.info({ moved: moves.length, givenUp: givenUp.length }, 'saved offline changes in the cluster database');
   }
 }

@@ -11,7 +11,7 @@ import { CertificateInstaller } from './certificate-installer.js';
 @Injectable()
 export class ClusterCertificateReconciler {
   private unwatch: (() => void) | undefined;
-  private turn: Promise<void> = Promise.resolve();
+  private queue: Promise<void> = Promise.resolve();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -38,9 +38,9 @@ export class ClusterCertificateReconciler {
 
   /** Installs the certificate of the database. Resolves when this member shows it. */
   reconcile(): Promise<void> {
-    const turn = this.turn.then(() => this.install());
-    this.turn = turn.catch(() => undefined);
-    return turn;
+    const installed = this.queue.then(() => this.install());
+    this.queue = installed.catch(() => undefined);
+    return installed;
   }
 
   private later(): void {

@@ -14,7 +14,7 @@ import {
   findAuthPasskey,
   insertAuthPasskey,
   listAuthPasskeys,
-  noteAuthPasskeyUse,
+  recordAuthPasskeyUse,
   passkeysOf,
 } from '@incus/db/repositories/access/auth-passkeys.repository.js';
 import { getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
@@ -137,7 +137,7 @@ export class PasskeysService {
       const { id, kind, holder, certificateId, counter: last } = find(tx);
       if (id !== stored.id || (last > 0 && counter <= last)) throw loginFailed('the passkey was used at the same time. Try again');
       if (!this.challenges.use(tx, challenge, now)) throw loginFailed(STALE_CHALLENGE);
-      noteAuthPasskeyUse(tx, id, counter, now.toISOString());
+      recordAuthPasskeyUse(tx, id, counter, now.toISOString());
       const endMs = now.getTime() + lifetimeMs;
       return { holder: { kind, holder, certificateId }, method: 'passkey', passkeyId: id, parentId: null, isTemporary: false, endMs };
     });

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { type AuthTokenRecord, noteAuthTokenUse } from '@incus/db/repositories/access/auth-tokens.repository.js';
+import { type AuthTokenRecord, recordAuthTokenUse } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Identity, RolesOfGroups } from '../../access/caller.js';
 import type { GroupRights } from '../../access/group-rights.js';
@@ -47,7 +47,7 @@ export class TokenHolders {
         name,
         clock.after(leftMs, () => this.expire(name)),
       );
-    this.noteUse(token);
+    this.recordUse(token);
     return { kind: 'token', name, roles };
   }
 
@@ -57,14 +57,14 @@ export class TokenHolders {
     this.groups.end({ kind: 'token', name });
   }
 
-  private noteUse({ id, name, lastUsedAt }: AuthTokenRecord): void {
+  private recordUse({ id, name, lastUsedAt }: AuthTokenRecord): void {
     const now = this.nowMs();
     const recorded = Math.max(this.recordedAtMs.get(id) ?? 0, Date.parse(lastUsedAt ?? '') || 0);
     if (now - recorded < USE_RECORDED_MS) return;
     this.recordedAtMs.set(id, now);
     const at = new Date(now).toISOString();
     this.store
-      .transaction(async (tx) => noteAuthTokenUse(tx, id, at))
+      .transaction(async (tx) => recordAuthTokenUse(tx, id, at))
       .catch((error: unknown) => this.log.warn({ err: error, token: name }, 'could not record the use of a token'));
   }
 }

@@ -69,7 +69,7 @@ export class SavedMemory {
     const driver = this.require(instance, 'stop');
     await this.runtime.requireNoReader(instance.id, 'stop');
     const spec = await runningSpec(this.runtime, this.specs, instance);
-    await driver.saveState(spec, fileOf(spec), signal, () => this.note(instance, true));
+    await driver.saveState(spec, fileOf(spec), signal, () => this.record(instance, true));
   }
 
   /** Checks the file too: a transaction that timed out may have been committed after the file was removed. */
@@ -81,12 +81,12 @@ export class SavedMemory {
     const driver = this.require(instance, 'start');
     if (!instance.stateful) throw invalid('Instance has no existing state to restore');
     if (!(await this.has(instance))) throw invalid('The saved state of the instance is missing: start it with --stateless');
-    await this.note(instance, false);
+    await this.record(instance, false);
     try {
       return await driver.startFromState(spec, fileOf(spec), signal);
     } catch (error) {
       // Without the file the instance has run, and may have changed its disks.
-      if (await isPresent(fileOf(spec))) await this.note(instance, true);
+      if (await isPresent(fileOf(spec))) await this.record(instance, true);
       throw error;
     }
   }
@@ -104,17 +104,17 @@ export class SavedMemory {
       }
       await rm(fileOf(spec), { force: true });
     }
-    if (instance.stateful) await this.note(instance, false);
+    if (instance.stateful) await this.record(instance, false);
   }
 
   /** Before a stateless start. The file may also have come from a restored snapshot. */
   async drop(instance: InstanceRecord, spec: InstanceSpec): Promise<void> {
     if (!canKeepState(this.runtime.driver(instance.type))) return;
-    if (instance.stateful) await this.note(instance, false);
+    if (instance.stateful) await this.record(instance, false);
     await rm(fileOf(spec), { force: true });
   }
 
-  private note({ id }: InstanceRecord, isKept: boolean): Promise<void> {
+  private record({ id }: InstanceRecord, isKept: boolean): Promise<void> {
     return this.store.transaction((tx) => setInstanceStateful(tx, id, isKept));
   }
 }

@@ -65,7 +65,7 @@ describe('a forced stop', () => {
     expect(effectsOf([overdue('a'), { kind: 'kill-finished', request: 'a' }, ended()], HUNG).at(-1)).toEqual(cleanUp('stop'));
   });
 
-  test('does not kill a hung guest out of turn when no activity blocks it', () => {
+  test('does not kill a hung guest without the lock when no activity blocks it', () => {
     expect(effectsOf([overdue('a')], { activity: undefined, isFailing: true })).toEqual([]);
   });
 });

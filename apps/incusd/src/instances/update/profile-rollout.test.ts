@@ -32,10 +32,10 @@ function hold(runtime: InstanceRuntime, id: number, activity: Activity): () => v
 test('a changed profile key does not wait for the lock of a stopped instance', async () => {
   const { id } = slice.store.readNow((view) => getInstance(view, 'default', 'i0'));
   const release = hold(slice.get(InstanceRuntime), id, 'export');
-  const turns = jest.spyOn(slice.get(InstanceRuntime), 'exclusiveSoon');
+  const locks = jest.spyOn(slice.get(InstanceRuntime), 'exclusiveSoon');
   const { error } = await slice.ask('PATCH', '/1.0/profiles/default', { config: { 'user.a': '1' } });
   release();
-  expect([error, turns.mock.calls]).toEqual(['', []]);
+  expect([error, locks.mock.calls]).toEqual(['', []]);
 });
 
 test('a changed device reaches every instance, but not all at the same time', async () => {

@@ -95,7 +95,7 @@ export class DnsServer {
   /** Over TCP, each message is preceded by its length. Queries are answered in order. */
   private converse(socket: Socket): void {
     let pending = Buffer.alloc(0);
-    let turn = Promise.resolve();
+    let queue = Promise.resolve();
     socket.setTimeout(IDLE_MS, () => socket.destroy());
     socket.on('error', () => socket.destroy());
     socket.on('data', (chunk: Buffer) => {
@@ -103,7 +103,7 @@ export class DnsServer {
       while (pending.length >= 2 && pending.length >= 2 + pending.readUInt16BE(0)) {
         const message = pending.subarray(2, 2 + pending.readUInt16BE(0));
         pending = pending.subarray(2 + message.length);
-        turn = turn.then(async () => {
+        queue = queue.then(async () => {
           for (const reply of await this.reply(message, socket.remoteAddress ?? '', true)) {
             const length = Buffer.alloc(2);
             length.writeUInt16BE(reply.length);

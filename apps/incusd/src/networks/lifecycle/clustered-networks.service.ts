@@ -134,7 +134,7 @@ export class ClusteredNetworks {
       const projectId = getProject(tx, project).id;
       const id = await insertNetwork(tx, me, { projectId, name: post.name, description: post.description, type, config: configOf(me) });
       for (const member of members) if (member !== me) addNetworkMember(tx, member, id, configOf(member));
-      await this.overlays.settle(tx, id);
+      await this.overlays.allocate(tx, id);
       await setNetworkState(tx, id, 'errored');
       return { id, isNew: true };
     }
@@ -150,7 +150,7 @@ export class ClusteredNetworks {
     if (missing.length > 0) throw new Fault('internal', `Network not defined on nodes: ${missing.join(', ')}`);
     const description = post.description === '' ? network.description : post.description;
     await updateNetwork(tx, me, network.id, { description, config: { ...network.config, ...config } });
-    await this.overlays.settle(tx, network.id);
+    await this.overlays.allocate(tx, network.id);
     await setNetworkState(tx, network.id, 'errored');
     return { id: network.id, isNew: false };
   }

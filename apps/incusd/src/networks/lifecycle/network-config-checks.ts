@@ -52,7 +52,7 @@ export class NetworkConfigChecks {
     this.store.readNow((view) => demandNetworkReferences(view, caller, project, asked, former));
     const taken = this.store.readNow(networkSubnets).filter((subnet) => !Object.values(former).includes(subnet));
     const resolved = withoutEmpty(await driver.resolveAuto(name, asked, taken));
-    const config = await this.store.read((view) => this.overlays.settled(view, { ...network, config: resolved }));
+    const config = await this.store.read((view) => this.overlays.allocated(view, { ...network, config: resolved }));
     if (capabilitiesOf(network).exclusiveParent && parentInterface(config) !== parentInterface(former))
       await this.store.read((view) => {
         if (isNetworkUsed(view, this.member(), network)) throw invalid('Cannot update network parent interface when in use');

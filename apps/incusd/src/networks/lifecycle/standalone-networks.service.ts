@@ -72,7 +72,7 @@ export class StandaloneNetworks {
     requireReferences(tx, { project, type, config });
     requireFreeParent(tx, this.member(), { name, project, type, config });
     const id = await insertNetwork(tx, this.member(), { projectId: getProject(tx, project).id, name, description, type, config });
-    await this.overlays.settle(tx, id);
+    await this.overlays.allocate(tx, id);
     return id;
   }
 

@@ -22,15 +22,15 @@ export class OverlayNetworks {
   ) {}
 
   /** Completes the configuration of a network that was just written. Does nothing for a type without an uplink. @throws Fault `invalid` */
-  async settle(tx: Tx, id: number): Promise<void> {
+  async allocate(tx: Tx, id: number): Promise<void> {
     const network = findNetworkById(tx, this.member(), id);
     if (network === undefined || !hasUplink(network)) return;
     requireKnownPeers(tx, network.project, network.config['security.acls'], undefined);
-    await updateNetwork(tx, this.member(), id, { description: network.description, config: this.settled(tx, network) });
+    await updateNetwork(tx, this.member(), id, { description: network.description, config: this.allocated(tx, network) });
   }
 
   /** Returns the complete configuration to store. @throws Fault `invalid` */
-  settled(view: View, network: NetworkRecord): ConfigMap {
+  allocated(view: View, network: NetworkRecord): ConfigMap {
     if (!hasUplink(network)) return network.config;
     requireTargets(view, network);
     const stored = findNetworkById(view, this.member(), network.id)?.config;

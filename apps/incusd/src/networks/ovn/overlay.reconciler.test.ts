@@ -3,12 +3,12 @@ import { OverlayReconciler } from './overlay.reconciler.js';
 
 afterEach(() => void jest.useRealTimers());
 
-/** A reconciler without networks. Each of its turns lasts until the test ends it. */
+/** A reconciler without networks. Each of its runs lasts until the test ends it. */
 function started() {
   jest.useFakeTimers();
   const settings = { onForeignChange: (): void => undefined };
-  const turns: ((failures: unknown[]) => void)[] = [];
-  const take = (work: () => Promise<unknown>) => work().then(() => new Promise((resolve) => turns.push(resolve)));
+  const runs: ((failures: unknown[]) => void)[] = [];
+  const take = (work: () => Promise<unknown>) => work().then(() => new Promise((resolve) => runs.push(resolve)));
   const store = { watch: () => () => undefined };
   const repair = { hasNetworks: () => false, run: () => Promise.resolve([]) };
   const parts = [store, settings, { take }, repair, {}, { error: () => undefined }];
@@ -17,29 +17,29 @@ function started() {
     settings.onForeignChange();
     await jest.advanceTimersByTimeAsync(1_000);
   };
-  return { turns, changeAndWait };
+  return { runs, changeAndWait };
 }
 
 test('any number of changes during a comparison cause one more comparison after it', async () => {
-  const { turns, changeAndWait } = started();
+  const { runs, changeAndWait } = started();
   for (let count = 0; count < 20; count++) await changeAndWait();
-  expect(turns).toHaveLength(1);
+  expect(runs).toHaveLength(1);
   for (const at of [0, 1]) {
-    turns[at]?.([]);
+    runs[at]?.([]);
     await jest.advanceTimersByTimeAsync(60_000);
-    expect(turns).toHaveLength(2);
+    expect(runs).toHaveLength(2);
   }
 });
 
 test('changes during a failing comparison do not shorten the back-off', async () => {
-  const { turns, changeAndWait } = started();
+  const { runs, changeAndWait } = started();
   await changeAndWait();
   for (const [at, pauseMs] of [1_000, 2_000, 4_000].entries()) {
     await changeAndWait();
-    turns[at]?.([new Error('failed')]);
+    runs[at]?.([new Error('failed')]);
     await jest.advanceTimersByTimeAsync(pauseMs - 1);
-    expect(turns).toHaveLength(at + 1);
+    expect(runs).toHaveLength(at + 1);
     await jest.advanceTimersByTimeAsync(1);
-    expect(turns).toHaveLength(at + 2);
+    expect(runs).toHaveLength(at + 2);
   }
 });

@@ -45,7 +45,7 @@ export class AddressSetsHere {
   require(table: SetTable, lists: readonly AclRules[]): Promise<void> {
     const names = new Set(addressSetsIn(lists));
     if (names.size === 0) return Promise.resolve();
-    return this.inTurn(async () => {
+    return this.serially(async () => {
       for (const set of this.store.readNow(listAddressSetNames).filter((one) => names.has(setKey(one)))) {
         const name = setKey(set);
         if (this.written[table].has(name) && !this.settings.fake && !(await hasAddressSet(table, name))) this.written[table].delete(name);
@@ -56,7 +56,7 @@ export class AddressSetsHere {
 
   /** Writes what has changed, and removes sets that are gone. Rules stay as they are. @returns The sets that could not be written. */
   async reconcile(): Promise<ApplyFailure[]> {
-    await this.inTurn(async () => {
+    await this.serially(async () => {
       if (this.written.inet.size + this.written.bridge.size === 0) return;
       const sets = this.store.readNow(listAddressSetNames);
       for (const set of sets) await this.follow(set);
@@ -105,9 +105,9 @@ export class AddressSetsHere {
     return this.store.readNow((view) => findAddressSet(view, project, name))?.addresses;
   }
 
-  private inTurn(work: () => Promise<void>): Promise<void> {
-    const turn = this.last.then(work);
-    this.last = turn.catch(() => undefined);
-    return turn;
+  private serially(work: () => Promise<void>): Promise<void> {
+    const queued = this.last.then(work);
+    this.last = queued.catch(() => undefined);
+    return queued;
   }
 }

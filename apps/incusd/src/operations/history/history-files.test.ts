@@ -29,7 +29,7 @@ async function linesOf(files: HistoryFiles): Promise<string[]> {
 test('the oldest files go when the size is reached, and carried lines stay', async () => {
   const files = open({ carriedOver: () => ['running'] });
   for (let at = 0; at < 200; at++) files.append(`line ${at}`);
-  await files.settle();
+  await files.drain();
   expect(readdirSync(directory).reduce((sum, name) => sum + statSync(join(directory, name)).size, 0)).toBeLessThanOrEqual(420);
   expect(await linesOf(files)).toEqual(expect.arrayContaining(['running', 'line 180', 'line 199']));
 });
@@ -39,7 +39,7 @@ test('many restarts leave a bounded number of files, and expired ones go with th
     const files = open({ expiredBeforeMs: () => 5000 });
     if (at === 9) utimesSync(join(directory, '5.log'), 1, 1);
     files.append(`run ${at}`);
-    await files.settle();
+    await files.drain();
   }
   expect(await linesOf(open())).toEqual(['run 5', 'run 6', 'run 7', 'run 8', 'run 9']);
 });
@@ -47,7 +47,7 @@ test('many restarts leave a bounded number of files, and expired ones go with th
 test('lines wait in memory while the disk is full, with one warning, and are written later', async () => {
   const files = open();
   files.append('first');
-  await files.settle();
+  await files.drain();
   rmSync(join(directory, '1.log'));
   symlinkSync('/dev/full', join(directory, '1.log'));
   files.append('second');
@@ -55,7 +55,7 @@ test('lines wait in memory while the disk is full, with one warning, and are wri
   expect(await linesOf(files)).toEqual(['second', 'third']);
   expect(logged).toEqual([expect.stringContaining('ENOSPC')]);
   rmSync(join(directory, '1.log'));
-  await files.settle();
+  await files.drain();
   expect(await linesOf(open())).toEqual(['second', 'third']);
 });
 
@@ -64,6 +64,6 @@ test('foreign entries of the directory are ignored', async () => {
   writeFileSync(join(directory, 'notes'), 'mine');
   const files = open();
   files.append('line');
-  await files.settle();
+  await files.drain();
   expect(await linesOf(files)).toEqual(['line']);
 });

@@ -62,7 +62,7 @@ export class HistoryFiles {
   }
 
   /** Makes a last attempt to write, and waits for deletions. */
-  async settle(): Promise<void> {
+  async drain(): Promise<void> {
     this.flush();
     await this.pruning;
   }

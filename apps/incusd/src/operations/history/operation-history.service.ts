@@ -69,7 +69,7 @@ export class OperationHistory {
 
   /** Operations that end later are still recorded. */
   stop(): Promise<void> {
-    return this.files.settle();
+    return this.files.drain();
   }
 
   /** Those of the caller's project and of the server itself, the latest first. @throws Fault `too-many`, as does {@link find} */

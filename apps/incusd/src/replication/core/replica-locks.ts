@@ -16,7 +16,7 @@ export class ReplicaLocks {
   private readonly locks = new Locks();
   private readonly transfers = new Map<number, AbortController>();
   private readonly unsure = new Set<number>();
-  private settledAtStart: Promise<void> | undefined;
+  private recoveredAtStart: Promise<void> | undefined;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -26,7 +26,7 @@ export class ReplicaLocks {
   /** @returns undefined if the row is gone */
   run<T>(id: number, work: (row: ReplicaRecord) => Promise<T>): Promise<T | undefined> {
     return this.locks.run(`${id}`, async () => {
-      await this.settle(id);
+      await this.recover(id);
       const row = await this.store.read((view) => findReplicaById(view, id));
       return row?.nodeId === this.thisMember.id ? work(row) : undefined;
     });
@@ -53,13 +53,13 @@ export class ReplicaLocks {
     this.unsure.delete(id);
   }
 
-  private async settle(id: number): Promise<void> {
+  private async recover(id: number): Promise<void> {
     const callOff = (one?: number): Promise<void> => this.store.transaction(async (tx) => callOffCommits(tx, this.thisMember.id, one));
-    this.settledAtStart ??= callOff().catch((error: unknown) => {
-      this.settledAtStart = undefined;
+    this.recoveredAtStart ??= callOff().catch((error: unknown) => {
+      this.recoveredAtStart = undefined;
       throw error;
     });
-    await this.settledAtStart;
+    await this.recoveredAtStart;
     if (this.unsure.has(id)) await callOff(id);
     this.unsure.delete(id);
   }

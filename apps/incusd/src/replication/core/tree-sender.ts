@@ -1,5 +1,5 @@
 import { DISK_FILE, diskBytesIn, requireDisk } from '@incus/drivers/disk/disk-file.js';
-import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { withStillDisk } from '@incus/drivers/disk/still-disk.js';
 import { sendBlocks } from '@incus/drivers/storage/transport/block-sync.js';
 import type { Base } from './protocol.js';
@@ -49,7 +49,7 @@ export class TreeSender {
   }
 
   /** @param disk Its changes are those since the receiver's mark. */
-  disk(disk: DiskMoment): Promise<void> {
+  disk(disk: DiskView): Promise<void> {
     const mode = this.base === 'none' ? 'data' : this.base === 'mark' && disk.changed !== undefined ? 'changed' : 'compare';
     return this.link.send({ do: 'disk', ...this.part, bytes: disk.bytes, mode }, (order) => sendBlocks(disk, { ...order, mode }));
   }

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type ReplicaRecord, replicasOn, unsettledReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
+import { type ReplicaRecord, replicasOn, transitionalReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
@@ -58,7 +58,7 @@ export class ReplicasReconciler {
 
   private reconcile(): void {
     if (this.unwatch === undefined || !this.thisMember.isClustered) return;
-    const rows = this.store.readNow((view) => unsettledReplicasOn(view, this.thisMember.id));
+    const rows = this.store.readNow((view) => transitionalReplicasOn(view, this.thisMember.id));
     for (const id of this.retries.keys()) if (!rows.some((row) => row.id === id)) this.retries.delete(id);
     for (const row of rows) {
       const [retry, running] = [this.retries.get(row.id), this.underway.get(row.id)];
@@ -76,7 +76,7 @@ export class ReplicasReconciler {
     if (this.underway.get(row.id)?.row !== row) return;
     this.underway.delete(row.id);
     if (this.unwatch === undefined) return;
-    // Also after a success: a row stays while its pool is unavailable. `reconcile` forgets the rows that are settled.
+    // Also after a success: a row stays while its pool is unavailable. `reconcile` forgets the rows that are finished.
     const before = this.retries.get(row.id);
     const count = before?.state === row.state ? before.count + 1 : 0;
     const retry = { state: row.state, count, timer: undefined as NodeJS.Timeout | undefined };

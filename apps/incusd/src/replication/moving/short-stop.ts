@@ -13,7 +13,7 @@ import type { Update } from '../sending/copy-updates.js';
 import { Handover } from './handover.js';
 import { MovedVolumes } from './moved-volumes.js';
 
-/** The last update of a move, which stops the instance at its moment, and the handover that follows. */
+/** The last update of a move, which stops the instance at the instant that it captures, and the handover that follows. */
 @Injectable()
 export class ShortStop {
   constructor(
@@ -39,7 +39,7 @@ export class ShortStop {
       failure: new Fault('internal', 'The instance did not move'),
     };
     const fail = (error: unknown): undefined => void (attempt.failure = error);
-    const beforeMoment = (): Promise<void> =>
+    const beforeInstant = (): Promise<void> =>
       this.runtime.exclusive(id, 'move', async () => {
         const instance = await this.checks.checkLocked(id, target, options);
         attempt.wasRunning = this.runtime.isRunning(id);
@@ -50,7 +50,7 @@ export class ShortStop {
         await this.handover.open(planned);
         attempt.planned = planned;
       });
-    const mark = await update({ signal, onProgress, beforeMoment }).catch(fail);
+    const mark = await update({ signal, onProgress, beforeInstant }).catch(fail);
     const { planned, wasRunning } = attempt;
     if (planned === undefined && !wasRunning) throw attempt.failure;
     let isConcluded = false;

@@ -13,12 +13,12 @@ import type { Greeting } from '../core/protocol.js';
 import { type LinkOptions, ReplicaLink } from '../core/replica-link.js';
 import { ReplicaSweeper } from '../core/replica-sweeper.js';
 import { newMark, VolumeTrees } from '../core/volume-trees.js';
-import { GuestMoments } from './guest-moments.js';
+import { GuestViews } from './guest-views.js';
 import { VolumeUpdate } from './volume-update.js';
 
 export interface SendOptions extends LinkOptions {
   /** Called when everything that can be sent in advance has been sent. A move stops the instance here. */
-  readonly beforeMoment?: () => Promise<void>;
+  readonly beforeInstant?: () => Promise<void>;
 }
 
 /** Updates the copy of one instance on one member. `CopyUpdates` serializes the calls. */
@@ -29,7 +29,7 @@ export class CopySender {
     @PeersOf private readonly peers: Peers,
     @Settings private readonly settings: Settings,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(GuestMoments) private readonly moments: GuestMoments,
+    @Inject(GuestViews) private readonly views: GuestViews,
     @Inject(ReplicaSweeper) private readonly sweeper: ReplicaSweeper,
   ) {}
 
@@ -53,7 +53,7 @@ export class CopySender {
       ReplicaLink.use(this.peers, target, greeting, options, async (link) => {
         // The fence leaves out directories that begin with a dot.
         const scratch = join(this.settings.paths.run, `.replica-${instance.id}-${target.id}`);
-        const context = { link, mark, scratch, isRunning: () => this.moments.isRunning(instance) };
+        const context = { link, mark, scratch, isRunning: () => this.views.isRunning(instance) };
         const updates: VolumeUpdate[] = [];
         for (const trees of all)
           updates.push(new VolumeUpdate(context, trees, !trees.hasDisk && (await trees.replicas.clonesAtOnce(trees.pool))));
@@ -67,7 +67,7 @@ export class CopySender {
     return mark;
   }
 
-  /** Whether a single update sends nearly everything before its moment. */
+  /** Whether a single update sends nearly everything before its instant. */
   async sendsInAdvance({ volumes }: ReplicationPlan): Promise<boolean> {
     for (const { pool, contentType } of volumes) {
       const { driver, spec } = this.mounts.usable(pool);
@@ -81,7 +81,7 @@ export class CopySender {
     plan: ReplicationPlan,
     updates: readonly VolumeUpdate[],
     { link, mark }: { readonly link: ReplicaLink; readonly mark: string },
-    { beforeMoment }: SendOptions,
+    { beforeInstant }: SendOptions,
   ): Promise<string> {
     const now = (): ReplicationPlan => {
       const current = this.store.readNow((view) => planOn(view, plan.instance.id, plan.instance.nodeId));
@@ -93,8 +93,8 @@ export class CopySender {
     };
     for (const update of updates) await update.before();
     await sendSnapshots(updates.filter(({ hasBase }) => hasBase));
-    await beforeMoment?.();
-    const takenAt = await this.moments.send({ plan, updates, link, mark, confirm: now });
+    await beforeInstant?.();
+    const takenAt = await this.views.send({ plan, updates, link, mark, confirm: now });
     await sendSnapshots(updates);
     return takenAt;
   }

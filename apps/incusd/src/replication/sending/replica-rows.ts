@@ -16,9 +16,9 @@ import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { rootVolumeOf } from '../../instances/core/root-volume.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
-import { DiskMoments } from '../../storage/core/disk-moments.port.js';
+import { DiskViews } from '../../storage/core/disk-views.port.js';
 import { planOn } from '../core/own-plan.js';
-import { readerFor } from './guest-moments.js';
+import { readerFor } from './guest-views.js';
 
 /** How the rows of an instance differ from its plan. */
 export interface RowChanges {
@@ -56,7 +56,7 @@ export class ReplicaRows {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @DiskMoments private readonly disks: DiskMoments,
+    @DiskViews private readonly disks: DiskViews,
     @Settings { paths }: Settings,
   ) {
     this.lease = new MemberLease(paths.run, paths.sidecar);

@@ -10,7 +10,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { CopyUpdates } from './copy-updates.js';
-import { isPauseTooLong } from './guest-moments.js';
+import { isPauseTooLong } from './guest-views.js';
 import { ReplicaRows, rowChanges } from './replica-rows.js';
 import { type Job, Timetable } from './timetable.js';
 

@@ -2,7 +2,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { CopiedVolume } from '@incus/db/repositories/replication/replicas.repository.js';
-import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { copyBesideDisk } from '@incus/drivers/storage/layout/volume-content.js';
 import { clock } from '../../clock.js';
@@ -26,9 +26,9 @@ export interface UpdateContext {
 }
 
 /**
- * Sends one volume as it is at one instant, in three steps: {@link before}, {@link atMoment} and {@link after}.
+ * Sends one volume as it is at one instant, in three steps: {@link before}, {@link atInstant} and {@link after}.
  *
- * | The volume | Before | At the moment | After |
+ * | The volume | Before | At the instant | After |
  * |---|---|---|---|
  * | files, in a pool that clones at once | | clone | stream, or rsync from the clone |
  * | files, in any other pool | rsync | rsync again | |
@@ -40,7 +40,7 @@ export class VolumeUpdate {
   lastPassMs = 0;
   private readonly sentSnapshots: Set<number>;
   private sender: TreeSender | undefined;
-  private momentMs = 0;
+  private instantMs = 0;
   private hasScratch = false;
 
   /** @param isCloned The volume is files, in a pool that clones at once. */
@@ -76,23 +76,23 @@ export class VolumeUpdate {
   }
 
   /** No guest writes to a volume of files during this. */
-  async atMoment(): Promise<void> {
+  async atInstant(): Promise<void> {
     const { trees, context } = this;
-    this.momentMs = clock.nowMs() - TICK_MS;
+    this.instantMs = clock.nowMs() - TICK_MS;
     if (this.isCloned) return trees.replicas.capture(trees.pool, trees.live, trees.tree(context.mark), context.link.signal);
     if (!trees.hasFiles) return;
     if (!trees.hasDisk || !context.isRunning())
-      return this.sender?.files(trees.path(trees.live), { isLive: false, settledMs: context.isRunning() ? undefined : this.momentMs });
+      return this.sender?.files(trees.path(trees.live), { isLive: false, settledMs: context.isRunning() ? undefined : this.instantMs });
     this.hasScratch = true;
     await rm(context.scratch, { recursive: true, force: true });
     await mkdir(context.scratch, { mode: 0o700 });
     await copyBesideDisk(trees.path(trees.live), context.scratch);
   }
 
-  async after(disk: DiskMoment | undefined): Promise<void> {
+  async after(disk: DiskView | undefined): Promise<void> {
     if (this.isCloned) return this.sendClone();
-    if (this.hasScratch) await this.sender?.files(this.context.scratch, { isLive: false, settledMs: this.momentMs });
-    invariant(this.trees.hasDisk === (disk !== undefined), 'each disk has a moment');
+    if (this.hasScratch) await this.sender?.files(this.context.scratch, { isLive: false, settledMs: this.instantMs });
+    invariant(this.trees.hasDisk === (disk !== undefined), 'each disk has a view');
     if (disk !== undefined) await this.sender?.disk(disk);
   }
 
@@ -119,7 +119,7 @@ export class VolumeUpdate {
     const id = streams?.format === held.format ? await streams?.idOf(pool, clone) : undefined;
     if (streams === undefined || id === undefined) {
       const sender = await TreeSender.prepare(link, trees, trees.path(clone));
-      await sender.files(trees.path(clone), { isLive: false, settledMs: this.momentMs });
+      await sender.files(trees.path(clone), { isLive: false, settledMs: this.instantMs });
       return replicas.remove(pool, clone);
     }
     const earlier = held.streamId === undefined ? undefined : await trees.find(held.mark);

@@ -31,7 +31,7 @@ export class HeldVolumes {
   private unwatch: (() => void) | undefined;
   private readonly releases: Retries<number>;
   private readonly arriving = new Set<number>();
-  private readonly loans = new Map<number, StorageVolumeRecord>();
+  private readonly retained = new Map<number, StorageVolumeRecord>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -60,7 +60,7 @@ export class HeldVolumes {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const isElsewhere = volume.nodeId !== this.thisMember.id && isExclusivePool(spec);
     if (isElsewhere && capabilitiesOf({ driver, spec }).lendsDisks === true && (isForMany(volume) || this.arriving.has(volume.id))) {
-      this.loans.set(volume.id, volume);
+      this.retained.set(volume.id, volume);
       return driver.volumes.borrow?.(spec, refOf(volume));
     }
     const former = isElsewhere ? await this.take(volume.id) : undefined;
@@ -112,11 +112,11 @@ export class HeldVolumes {
       const hasLeft =
         table === 'storage_volumes' && before?.['node_id'] === this.thisMember.id && after?.['node_id'] !== this.thisMember.id;
       if (hasLeft && after !== undefined) this.release(this.store.readNow((view) => findVolumeById(view, Number(after['id']))));
-      const loan = table === 'storage_volumes' ? this.loans.get(Number(before?.['id'])) : undefined;
-      if (loan === undefined || after?.['name'] === loan.name) continue;
+      const mapping = table === 'storage_volumes' ? this.retained.get(Number(before?.['id'])) : undefined;
+      if (mapping === undefined || after?.['name'] === mapping.name) continue;
       // Its holder has deleted or renamed it.
-      this.loans.delete(loan.id);
-      this.release(loan);
+      this.retained.delete(mapping.id);
+      this.release(mapping);
     }
   }
 
@@ -124,10 +124,10 @@ export class HeldVolumes {
   releaseAll(): void {
     for (const pool of [...this.known.byName().values()].filter(isExclusivePool))
       for (const volume of this.store.readNow((view) => listStorageVolumes(view, pool.name))) {
-        if (volume.nodeId === this.thisMember.id || this.loans.has(volume.id)) continue;
-        // A loan outlives the daemon, as its VM does.
+        if (volume.nodeId === this.thisMember.id || this.retained.has(volume.id)) continue;
+        // Keep a shared volume mapped while its VM runs, also across restarts of the daemon.
         if (isForMany(volume) && this.store.readNow((view) => runningUser(view, volume, this.thisMember.id)) !== undefined)
-          this.loans.set(volume.id, volume);
+          this.retained.set(volume.id, volume);
         else this.release(volume);
       }
   }

@@ -79,11 +79,11 @@ export class RemoteVolumesReconciler {
   private heard({ changes }: Commit): void {
     for (const { table, before, after } of changes)
       if (table === 'storage_volumes' && before && after?.['node_id'] === this.thisMember.id && before['node_id'] !== this.thisMember.id)
-        void this.arrivals.run(Number(after['id']), () => this.settle(Number(after['id'])));
+        void this.arrivals.run(Number(after['id']), () => this.reconcile(Number(after['id'])));
   }
 
   /** No member can attach a volume until its holder has rolled back a restore that the former one left incomplete. */
-  private async settle(id: number): Promise<void> {
+  private async reconcile(id: number): Promise<void> {
     const volume = this.store.readNow((view) => {
       const row = findVolumeById(view, id);
       return row?.type === 'custom' && row.nodeId === this.thisMember.id ? findRemoteVolume(view, row) : undefined;

@@ -61,7 +61,7 @@ export const deliveredAudit = (view: View, url: string): number =>
   view.get<{ delivered: number }>('SELECT delivered FROM audit_deliveries WHERE url = ?', url)?.delivered ?? 0;
 
 /** Only the present address is remembered. */
-export function noteAuditDelivery(tx: Tx, url: string, id: number): void {
+export function recordAuditDelivery(tx: Tx, url: string, id: number): void {
   tx.run('DELETE FROM audit_deliveries');
   tx.run('INSERT INTO audit_deliveries (url, delivered) VALUES (?, ?)', url, id);
 }

@@ -44,7 +44,7 @@ export function insertAuthPasskey(tx: Tx, passkey: Omit<AuthPasskeyRecord, 'id' 
   );
 }
 
-export const noteAuthPasskeyUse = (tx: Tx, id: number, counter: number, at: string): void =>
+export const recordAuthPasskeyUse = (tx: Tx, id: number, counter: number, at: string): void =>
   void tx.run('UPDATE auth_passkeys SET counter = ?, last_used_at = ? WHERE id = ?', counter, at, id);
 
 /** Also deletes the logins that came from it. */

@@ -66,7 +66,7 @@ export function insertAuthToken(tx: Tx, token: NewAuthToken, groups: readonly st
   }
 }
 
-export const noteAuthTokenUse = (tx: Tx, id: number, at: string): void =>
+export const recordAuthTokenUse = (tx: Tx, id: number, at: string): void =>
   void tx.run('UPDATE auth_tokens SET last_used_at = ? WHERE id = ?', at, id);
 
 export const deleteAuthToken = (tx: Tx, id: number): void => void tx.run('DELETE FROM auth_tokens WHERE id = ?', id);

@@ -24,7 +24,7 @@ export const instancesOfUnknownOrigin = (view: View): { readonly project: string
   );
 
 /** Records that an instance leaves a member. An earlier origin stays for as long as that member waits for its restore. */
-export function noteOrigin(tx: Tx, instanceId: number, nodeId: number): void {
+export function recordOrigin(tx: Tx, instanceId: number, nodeId: number): void {
   const waiting = `SELECT 1 FROM ${ORIGINS} JOIN nodes n ON n.name = c.value WHERE i.id = ? AND n.state <> ?`;
   if (tx.get(waiting, instanceId, NODE_STATES.created) !== undefined) return;
   const node = tx.get<{ name: string }>('SELECT name FROM nodes WHERE id = ?', nodeId);

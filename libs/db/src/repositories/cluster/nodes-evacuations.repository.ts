@@ -23,8 +23,8 @@ export function findEvacuation(view: View, nodeId: number): EvacuationRecord | u
   return row === undefined ? undefined : { nodeId: row.node_id, kind: row.kind, mode: row.mode, startedAt: row.started_at };
 }
 
-/** What was noted before is over. */
-export function noteEvacuation(tx: Tx, { nodeId, kind, mode, startedAt }: EvacuationRecord): void {
+/** What was recorded before is over. */
+export function recordEvacuation(tx: Tx, { nodeId, kind, mode, startedAt }: EvacuationRecord): void {
   clearEvacuation(tx, nodeId);
   tx.run('INSERT INTO nodes_evacuations (node_id, kind, mode, started_at) VALUES (?, ?, ?, ?)', nodeId, kind, mode, startedAt);
 }

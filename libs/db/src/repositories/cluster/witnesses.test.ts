@@ -6,7 +6,7 @@ import { openStore } from '../../../../../test/fixtures/store.js';
 import type { Store, Tx } from '../../store/store.js';
 import { restoreMemberSettings, settingsOfMember } from '../../transfer/member-settings.js';
 import { insertClusterGroup } from './cluster-groups.repository.js';
-import { addImageMember, noteImageMember } from '../images/images.repository.js';
+import { addImageMember, recordImageMember } from '../images/images.repository.js';
 import { beginMove } from '../instances/instance-moves.repository.js';
 import { insertNetwork, joinNetworks } from '../networks/networks.repository.js';
 import { completeJoin, getNode, insertJoiningNode, listServers, updateNode } from './nodes.repository.js';
@@ -42,7 +42,7 @@ test.each<[string, (tx: Tx) => unknown]>([
   ['a new network', (tx) => insertNetwork(tx, 'w', { projectId: 1, name: 'net', description: '', type: 'bridge', config: {} })],
   ['the networks of a join', (tx) => joinNetworks(tx, id, [])],
   ['a new image', (tx) => addImageMember(tx, 1, 'w')],
-  ['a copied image', (tx) => noteImageMember(tx, 'abc', 'w')],
+  ['a copied image', (tx) => recordImageMember(tx, 'abc', 'w')],
   ['a move', (tx) => beginMove(tx, { instanceId: 1, targetNodeId: id, token: 'move' })],
   ['a new group', (tx) => insertClusterGroup(tx, 'group', { description: '', members: ['w'], config: {} })],
   ['the default group', (tx) => updateNode(tx, id, { ...getNode(tx, 'w'), groups: ['default'] })],

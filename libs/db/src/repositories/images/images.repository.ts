@@ -218,7 +218,7 @@ export const membersOfImage = (view: View, fingerprint: string): string[] =>
     .map((row) => row.name);
 
 /** A member has the files now: every project's record of the image says so. */
-export function noteImageMember(tx: Tx, fingerprint: string, member: string): void {
+export function recordImageMember(tx: Tx, fingerprint: string, member: string): void {
   const node = tx.get<{ id: number }>('SELECT id FROM nodes WHERE name = ?', member);
   if (node === undefined) throw notFound('Cluster member not found');
   refuseWitness(tx, node.id, 'images');
@@ -357,7 +357,7 @@ function addSharingProfiles(tx: Tx, imageId: number): void {
   );
 }
 
-/** Notes that a member has the files. */
+/** Records that a member has the files. */
 export async function addImageMember(tx: Tx, imageId: number, member: string): Promise<void> {
   const node = tx.get<{ id: number }>('SELECT id FROM nodes WHERE name = ?', member);
   if (node === undefined) throw notFound('Cluster member not found');
@@ -444,7 +444,7 @@ export async function deleteImage(tx: Tx, id: number): Promise<void> {
   await tx.manager.delete(images, { id });
 }
 
-/** Notes the use of an image, for the expiry of cached ones. An image deleted meanwhile is no error. */
+/** Records the use of an image, for the expiry of cached ones. An image deleted meanwhile is no error. */
 export async function touchImage(tx: Tx, project: string, fingerprint: string, usedAt: string): Promise<void> {
   const image = findImage(tx, project, fingerprint);
   if (image !== undefined) await tx.manager.update(images, { id: image.id }, { last_use_date: usedAt });

@@ -168,7 +168,7 @@ export function addNetworkMember(tx: Tx, member: string, id: number, config: Con
   writeConfig(tx, id, memberId, config);
 }
 
-/** Notes how far a network has come as a whole. */
+/** Records how far a network has come as a whole. */
 export async function setNetworkState(tx: Tx, id: number, state: NetworkDbState): Promise<void> {
   await tx.manager.update(networks, { id }, { state: STATES.indexOf(state) });
 }
@@ -203,7 +203,7 @@ export async function updateNetwork(
   writeConfig(tx, id, memberIdOf(tx, member), content.config);
 }
 
-/** Notes how far a network's part on one member has come. */
+/** Records how far a network's part on one member has come. */
 export async function setNetworkMemberState(tx: Tx, member: string, id: number, state: NetworkDbState): Promise<void> {
   await tx.manager.update(networksNodes, { network_id: id, node_id: memberIdOf(tx, member) }, { state: STATES.indexOf(state) });
 }

@@ -79,7 +79,7 @@ export const findReplica = (view: View, instanceId: number, nodeId: number): Rep
   select(view, 'instance_id = ? AND node_id = ?', instanceId, nodeId)[0];
 
 /** The rows that wait for work of their member. */
-export const unsettledReplicasOn = (view: View, nodeId: number): ReplicaRecord[] =>
+export const transitionalReplicasOn = (view: View, nodeId: number): ReplicaRecord[] =>
   select(view, "node_id = ? AND (state <> 'copy' OR NOT EXISTS (SELECT 1 FROM instances i WHERE i.id = replicas.instance_id))", nodeId);
 
 /** The rows of members that have data in the pool which is not yet saved after a failover. */

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Seeded } from '../../../../../test/simulation/seeded.js';
-import type { ByteRange } from '../disk-moment.js';
+import type { ByteRange } from '../disk-view.js';
 import { BlockSet, blockBytesFor } from './block-set.js';
 
 const BLOCK = 64 * 1024;

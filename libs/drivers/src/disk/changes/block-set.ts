@@ -1,6 +1,6 @@
 import { promisify } from 'node:util';
 import { deflate, inflate } from 'node:zlib';
-import type { ByteRange } from '../disk-moment.js';
+import type { ByteRange } from '../disk-view.js';
 
 const BLOCK_BYTES_MIN = 64 * 1024;
 /** Limits a set to 8 MiB. Disks above 4 TiB get larger blocks. */

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { ifPresent } from '../../host/files/if-present.js';
 import { bytesOfDisk } from '../disk-file.js';
-import type { ByteRange } from '../disk-moment.js';
+import type { ByteRange } from '../disk-view.js';
 import { BlockSet } from './block-set.js';
 import { identityOf, isUntouched, takeProof } from './disk-proof.js';
 import { type ChangeRecord, type Mark, RecordFiles } from './record-files.js';
@@ -31,7 +31,7 @@ export interface MarkChange {
 export class ChangeRecords {
   private readonly files: RecordFiles;
   private loaded: Promise<Map<string, ChangeRecord>> | undefined;
-  private readonly turns = new Map<string, Promise<unknown>>();
+  private readonly locks = new Map<string, Promise<unknown>>();
 
   /** @param onProblem Gets failures that only cost a full read of a disk. */
   constructor(
@@ -47,7 +47,7 @@ export class ChangeRecords {
 
   /** For a disk that nothing writes to. @returns The mark of `since`, whose `carried` has all changes. */
   markAtRest(order: MarkOrder, path: string): Promise<Mark | undefined> {
-    return this.inTurn(order.key, async (found) => {
+    return this.withLock(order.key, async (found) => {
       const record = found !== undefined && (await isUntouched(path, found.proof)) ? found : undefined;
       const proof = record?.proof ?? (await takeProof(path));
       const { since, marks } = advance(record?.marks ?? [], order);
@@ -61,7 +61,7 @@ export class ChangeRecords {
    * @param disk As QEMU has it.
    */
   markInUse(order: MarkOrder, disk: { path: string; bytes: number; bitmaps: readonly string[] }): Promise<MarkChange> {
-    return this.inTurn(order.key, async (record) => {
+    return this.withLock(order.key, async (record) => {
       const { path, bytes, bitmaps } = disk;
       const identity = await identityOf(path);
       const isValid = record?.identity === identity && record.bytes === bytes && record.proof === undefined;
@@ -75,7 +75,7 @@ export class ChangeRecords {
   async handOver(path: string): Promise<readonly string[]> {
     const bitmaps: string[] = [];
     for (const key of await this.keysOf(path))
-      await this.inTurn(key, async (record) => {
+      await this.withLock(key, async (record) => {
         if (record === undefined || !(await isUntouched(path, record.proof))) return this.store(key, undefined);
         await this.store(key, { ...record, path, proof: undefined });
         bitmaps.push(...record.marks.map(({ bitmap }) => bitmap));
@@ -91,7 +91,7 @@ export class ChangeRecords {
     const isPresent = ({ bitmap }: Mark): boolean => bitmaps.includes(bitmap);
     const keys = [...(await this.records())].flatMap(([key, { marks }]) => (marks.some(isPresent) ? [key] : []));
     for (const key of keys)
-      await this.inTurn(key, async (record) => {
+      await this.withLock(key, async (record) => {
         if (record === undefined || record.proof !== undefined) return;
         // The proof comes first: a write that the bitmaps miss then invalidates it.
         const proof = await ifPresent(takeProof(record.path));
@@ -113,12 +113,12 @@ export class ChangeRecords {
   }
 
   remove(key: string): Promise<void> {
-    return this.inTurn(key, () => this.store(key, undefined));
+    return this.withLock(key, () => this.store(key, undefined));
   }
 
   /** @returns The bitmaps that are no longer needed. */
   forget(key: string, reader: string): Promise<readonly string[]> {
-    return this.inTurn(key, async (record) => {
+    return this.withLock(key, async (record) => {
       if (record === undefined) return [];
       await this.store(key, { ...record, marks: record.marks.filter((mark) => mark.reader !== reader) });
       return record.marks.flatMap((mark) => (mark.reader === reader ? [mark.bitmap] : []));
@@ -153,11 +153,11 @@ export class ChangeRecords {
     return this.loaded;
   }
 
-  private async inTurn<T>(key: string, work: (record: ChangeRecord | undefined) => Promise<T>): Promise<T> {
-    const turn = (this.turns.get(key) ?? Promise.resolve()).then(async () => work((await this.records()).get(key)));
-    const settled = turn.catch(() => undefined);
-    this.turns.set(key, settled);
-    return turn.finally(() => this.turns.get(key) === settled && this.turns.delete(key));
+  private async withLock<T>(key: string, work: (record: ChangeRecord | undefined) => Promise<T>): Promise<T> {
+    const queued = (this.locks.get(key) ?? Promise.resolve()).then(async () => work((await this.records()).get(key)));
+    const settled = queued.catch(() => undefined);
+    this.locks.set(key, settled);
+    return queued.finally(() => this.locks.get(key) === settled && this.locks.delete(key));
   }
 }
 

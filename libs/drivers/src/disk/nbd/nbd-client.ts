@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
-import type { ByteRange } from '../disk-moment.js';
+import type { ByteRange } from '../disk-view.js';
 import { handshake, type NbdTarget } from './nbd-handshake.js';
 import { type Pending, replies } from './nbd-replies.js';
 import { feeding, type Parser, violation } from './nbd-wire.js';

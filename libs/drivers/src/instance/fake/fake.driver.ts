@@ -12,7 +12,7 @@ import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { InstanceSpec, InstanceType } from '../spec/instance-spec.js';
 import { duplexPair } from '../../sftp/duplex-pair.js';
 import { runCommand } from './fake-commands.js';
-import { fakeMoments } from './fake-moments.js';
+import { fakeDiskViews } from './fake-disk-views.js';
 import { fakeUsage } from './fake-usage.js';
 import { MemoryTree } from '../../sftp/memory-tree.js';
 import { MemorySftpServer } from '../../sftp/sftp-server.js';
@@ -65,7 +65,7 @@ const SIGKILL = 9;
  */
 export class FakeDriver implements InstanceDriver, Measuring, UsageReader, GuestRecognizing, GuestConnecting {
   readonly type: InstanceType;
-  readonly moments = fakeMoments();
+  readonly diskViews = fakeDiskViews();
   /** The last spec each instance was started or updated with, for tests to look at. */
   readonly specs = new Map<string, InstanceSpec>();
   /** The instance that connections to the guest API are attributed to, since no real process runs in a fake instance. */

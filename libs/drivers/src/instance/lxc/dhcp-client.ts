@@ -17,7 +17,7 @@ const RETRY_PAUSE_MS = 5_000;
 /** Keeps `incus-sidecar dhcp` running for one application container. LXC starts the first one. It outlives the daemon. */
 export class DhcpClient {
   /** One change at a time, so that there are never two clients. */
-  private turn: Promise<unknown> = Promise.resolve();
+  private queue: Promise<unknown> = Promise.resolve();
   private stopWatching: (() => void) | undefined;
   private timer: NodeJS.Timeout | undefined;
   private isClosed = false;
@@ -36,7 +36,7 @@ export class DhcpClient {
 
   /** Watches the client, and starts one if it is missing. A failure goes to the instance's `dhcp.log`, and the start is tried again. */
   keepRunning(): void {
-    this.inTurn(async () => {
+    this.serially(async () => {
       const client = await this.recorded();
       if (this.isClosed || !isRunning(this.init)) return;
       this.watch(client ?? (await this.start()));
@@ -49,7 +49,7 @@ export class DhcpClient {
 
   /** Starts a new client for a changed set of NICs. @throws Fault `internal` */
   replace(spec: ContainerSpec): Promise<void> {
-    return this.inTurn(async () => {
+    return this.serially(async () => {
       await saveDhcpCommand(this.files, dhcpCommand(this.sidecarPath, this.files, spec));
       const former = await this.recorded();
       if (former !== undefined) signalProcess(former, 'SIGKILL');
@@ -63,9 +63,9 @@ export class DhcpClient {
     clearTimeout(this.timer);
   }
 
-  private inTurn(change: () => Promise<void>): Promise<void> {
-    const done = this.turn.then(change);
-    this.turn = Promise.allSettled([done]);
+  private serially(change: () => Promise<void>): Promise<void> {
+    const done = this.queue.then(change);
+    this.queue = Promise.allSettled([done]);
     return done;
   }
 

@@ -3,7 +3,7 @@ import { startControlled, type ControlledProcess, SESSION } from '../../host/pro
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import type { ExecRequest, ExecSession } from '../sessions.js';
 import { personalityName } from './lxc-config.js';
-import { SocketLoan } from './socket-loan.js';
+import { SocketHandover } from './socket-handover.js';
 
 export interface ExecPlace {
   readonly sidecarPath: string;
@@ -26,16 +26,16 @@ const COMPLAINT_MAX = 4096;
 
 /** Runs a command inside. Resolves when it runs. @throws Fault `internal` saying why it cannot. */
 export async function execInside(place: ExecPlace, request: ExecRequest): Promise<ExecSession> {
-  const loan = request.stdoutSocket === undefined ? undefined : SocketLoan.of(request.stdoutSocket);
+  const handover = request.stdoutSocket === undefined ? undefined : SocketHandover.of(request.stdoutSocket);
   try {
-    return await start(place, request, loan);
+    return await start(place, request, handover);
   } catch (error) {
-    loan?.end(true);
+    handover?.end(true);
     throw error;
   }
 }
 
-async function start(place: ExecPlace, request: ExecRequest, loan: SocketLoan | undefined): Promise<ExecSession> {
+async function start(place: ExecPlace, request: ExecRequest, handover: SocketHandover | undefined): Promise<ExecSession> {
   const { terminal, output } = request;
   const limits = [...place.limits].map(([name, value]) => `${name}=${value}`);
   // LXC sets this variable for every process in a container.
@@ -54,7 +54,7 @@ async function start(place: ExecPlace, request: ExecRequest, loan: SocketLoan | 
       request.cwd === '' ? '/' : request.cwd,
       place.filterCache,
       terminal === undefined ? '-' : `${terminal.width}x${terminal.height}`,
-      ...(output === undefined ? [loan === undefined ? '-' : `socket:${loan.name}`, '-'] : [output.stdout, output.stderr]),
+      ...(output === undefined ? [handover === undefined ? '-' : `socket:${handover.name}`, '-'] : [output.stdout, output.stderr]),
       ...[String(place.groups.length), ...place.groups],
       ...[String(limits.length), ...limits],
       ...[String(variables.length), ...Object.keys(carriers)],
@@ -63,7 +63,7 @@ async function start(place: ExecPlace, request: ExecRequest, loan: SocketLoan | 
     { ...SESSION, env: carriers },
   );
   await awaitRunning(child, terminal !== undefined);
-  loan?.watch(child.control);
+  handover?.watch(child.control);
   child.control.resume();
   const order = (line: string): void => {
     if (child.control.writable) child.control.write(`${line}\n`);
@@ -106,7 +106,7 @@ function firstLine({ control, exited }: ControlledProcess): Promise<string> {
       const end = text.indexOf('\n');
       if (end < 0) return;
       finish(text.slice(0, end));
-      // Further lines are for the loan.
+      // Further lines are for the handover.
       control.pause().unshift(text.slice(end + 1));
     });
     control.once('end', () => finish(text));

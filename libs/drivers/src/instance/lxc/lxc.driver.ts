@@ -337,7 +337,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
         delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);
       undo.add('restore delegated datasets', () => delegate(before));
       await delegate(after);
-      await hostSide.note([...before.nics, ...after.nics]);
+      await hostSide.record([...before.nics, ...after.nics]);
       const nics = nicChanges(before.nics, after.nics);
       const configure = async (spec: ContainerSpec): Promise<void> => {
         if (nics.added.length + nics.removed.length > 0) await container.dhcp?.replace(spec);
@@ -359,7 +359,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       }
       const isPinned = ['limits.cpu', 'limits.cpu.nodes'].every((key) => before.config[key] === after.config[key]);
       if (!isPinned) await this.pin(container, after);
-      await hostSide.note(after.nics);
+      await hostSide.record(after.nics);
     });
   }
 

@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, type ProcessIdentity, signalProcess, startDetached } from '../../host/kernel/detached.js';
 import { unmountBelow } from '../../host/disks/mount.js';
-import { readNote, writeNote } from '../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { Lxcfs } from './lxc-config.js';
 import { findLxcfs } from './lxc-host.js';
 import type { LxcPaths } from './lxc-start.js';
@@ -20,13 +20,13 @@ export class OwnLxcfs {
   private readonly runFolder: string;
   private readonly logs: string;
   private readonly mountPoint: string;
-  private readonly note: string;
+  private readonly recordFile: string;
 
   constructor({ runDir, logDir, devicesDir }: LxcPaths, key: string) {
     this.runFolder = join(runDir, key);
     this.logs = join(logDir, key);
     this.mountPoint = join(devicesDir, key, 'lxcfs');
-    this.note = join(this.runFolder, 'lxcfs.json');
+    this.recordFile = join(this.runFolder, 'lxcfs.json');
   }
 
   /** @throws Fault. The caller cleans up with {@link end}. */
@@ -42,8 +42,8 @@ export class OwnLxcfs {
 
   /** For a start that failed or was interrupted. Safe to repeat. */
   async end(): Promise<void> {
-    const noted = await readNote<ProcessIdentity>(this.note);
-    if (noted !== undefined) signalProcess(noted, 'SIGKILL');
+    const recorded = await readRecord<ProcessIdentity>(this.recordFile);
+    if (recorded !== undefined) signalProcess(recorded, 'SIGKILL');
   }
 
   private async launch(): Promise<Lxcfs> {
@@ -52,7 +52,7 @@ export class OwnLxcfs {
     const { pid, exited } = await startDetached(['lxcfs', '-f', '-p', join(this.runFolder, 'lxcfs.pid'), ...options, this.mountPoint], log);
     const found = inspectProcess(pid);
     if (found !== undefined)
-      await writeNote(this.note, { pid, startTicks: found.startTicks }).catch((error: unknown) => {
+      await writeRecord(this.recordFile, { pid, startTicks: found.startTicks }).catch((error: unknown) => {
         signalProcess(found, 'SIGKILL');
         throw error;
       });

@@ -42,9 +42,9 @@ async function presentRoutes(routes: readonly string[]): Promise<(ShownRoute | u
   );
 }
 
-/** @param noted The routes that the instance has added so far. @returns Those of `routes` that are or will be the instance's. */
-export async function claimableRoutes(routes: readonly string[], noted: ReadonlySet<string>): Promise<string[]> {
-  const fresh = routes.filter((route) => !noted.has(route));
+/** @param recorded The routes that the instance has added so far. @returns Those of `routes` that are or will be the instance's. */
+export async function claimableRoutes(routes: readonly string[], recorded: ReadonlySet<string>): Promise<string[]> {
+  const fresh = routes.filter((route) => !recorded.has(route));
   const present = await presentRoutes(fresh);
   const foreign = new Set(fresh.filter((_, at) => present[at] !== undefined));
   return routes.filter((route) => !foreign.has(route));

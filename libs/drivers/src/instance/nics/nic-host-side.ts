@@ -2,7 +2,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { addLinks } from '../../host/network/added-links.js';
-import { readNote, writeNote } from '../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import { bringUp } from '../../network/links/host-interfaces.js';
 import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/firewall/nic-filter.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
@@ -90,10 +90,10 @@ export class NicHostSide {
 
   /** Call before the interfaces exist, so that no packet passes without its rules. The caller adds ports of Open vSwitch. */
   async prepare(nics: readonly NicSpec[]): Promise<void> {
-    await this.note(nics);
+    await this.record(nics);
     for (const nic of nics) await this.appear(nic);
     // Record again, now that the interfaces can be described.
-    if (nics.some((nic) => nic.kind === 'physical' && nic.parentVlan !== undefined)) await this.note(nics);
+    if (nics.some((nic) => nic.kind === 'physical' && nic.parentVlan !== undefined)) await this.record(nics);
   }
 
   /** Call when the instance runs. */
@@ -122,11 +122,11 @@ export class NicHostSide {
   }
 
   /** Records everything that may exist. During an update, pass both the old and the new NICs. */
-  async note(nics: readonly NicSpec[]): Promise<void> {
-    const noted = await this.traces();
-    const known = new Map(noted.map((trace) => [trace.device, trace]));
-    const [routes, proxied] = [routesOf(noted), noted.flatMap((trace) => trace.proxied ?? [])];
-    // Routes and proxy entries that the host has already are not noted, and so never deleted.
+  async record(nics: readonly NicSpec[]): Promise<void> {
+    const recorded = await this.traces();
+    const known = new Map(recorded.map((trace) => [trace.device, trace]));
+    const [routes, proxied] = [routesOf(recorded), recorded.flatMap((trace) => trace.proxied ?? [])];
+    // Routes and proxy entries that the host has already are not recorded, and so never deleted.
     const claimed = async (trace: Trace): Promise<Trace> => ({
       ...trace,
       routes: await claimableRoutes(trace.routes, routes),
@@ -143,7 +143,7 @@ export class NicHostSide {
     const traces = (await Promise.all(nics.map(described))).filter(isTrace);
     if (traces.length === 0) return rm(this.file, { force: true });
     await mkdir(join(this.file, '..'), { recursive: true, mode: 0o700 });
-    await writeNote(this.file, traces);
+    await writeRecord(this.file, traces);
   }
 
   async change(before: NicSpec | undefined, after: NicSpec | undefined): Promise<void> {
@@ -179,7 +179,7 @@ export class NicHostSide {
   }
 
   private async traces(): Promise<Trace[]> {
-    return (await readNote<Trace[]>(this.file)) ?? [];
+    return (await readRecord<Trace[]>(this.file)) ?? [];
   }
 
   private async forget(traces: readonly Trace[]): Promise<void> {

@@ -114,13 +114,13 @@ export const proxiedBy = ({ kind, routed }: NicSpec): Proxied[] =>
         ...(kind === 'ipvlan' ? { isShared: true, tables: tablesFor(routed, familyOf(address)) } : {}),
       }));
 
-/** @param noted The entries that the instance has added so far. @returns Those of `wanted` that are or will be the instance's. */
-export async function claimableProxies(wanted: readonly Proxied[], noted: readonly Proxied[]): Promise<Proxied[]> {
+/** @param recorded The entries that the instance has added so far. @returns Those of `wanted` that are or will be the instance's. */
+export async function claimableProxies(wanted: readonly Proxied[], recorded: readonly Proxied[]): Promise<Proxied[]> {
   if (wanted.length === 0) return [];
   const [present = []] = (await ipShow(['neigh show proxy'])) as ShownNeighbour[][];
   return wanted.filter(
     ({ address, dev }) =>
-      noted.some((one) => one.address === address && one.dev === dev) || !present.some((one) => one.dst === address && one.dev === dev),
+      recorded.some((one) => one.address === address && one.dev === dev) || !present.some((one) => one.dst === address && one.dev === dev),
   );
 }
 

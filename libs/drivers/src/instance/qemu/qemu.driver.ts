@@ -23,7 +23,7 @@ import type { StateKeeping } from '../capabilities/state-keeping.js';
 import type { PortTarget } from '../port-target.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { VmSpec } from '../spec/instance-spec.js';
-import type { MomentAccess } from '../capabilities/disk-moments.js';
+import type { DiskViewAccess } from '../capabilities/disk-views.js';
 import type { NbdAccess } from '../capabilities/nbd.js';
 import { hostCpuOf } from './hardware/cpu-flags.js';
 import { runningCpuOf } from './hardware/cpu-topology.js';
@@ -40,7 +40,7 @@ import { GuestMemory, processUsage } from './process/vm-usage.js';
 import { liveObstacle } from './migration/live-obstacle.js';
 import { STANDING_STILL, statusOf } from './process/vm-status.js';
 import { dumpMemory } from './process/memory-dump.js';
-import { qemuMomentAccess } from './qemu-moment-access.js';
+import { qemuDiskViewAccess } from './qemu-disk-view-access.js';
 import { qemuNbdAccess } from './qemu-nbd-access.js';
 import { isExported } from './nbd/snapshot-server.js';
 import { nvramFile } from './firmware/nvram/nvram-file.js';
@@ -84,7 +84,7 @@ export class QemuDriver
   readonly type = 'virtual-machine';
   readonly nvram = nvramFile;
   readonly nbd: NbdAccess;
-  readonly moments: MomentAccess;
+  readonly diskViews: DiskViewAccess;
   private readonly runtime: QemuRuntime;
   private readonly guestMemory = new WeakMap<RunningVm, GuestMemory>();
 
@@ -95,7 +95,7 @@ export class QemuDriver
   constructor(paths: QemuPaths, agents: GuestAgents | undefined, changes: ChangeRecords, architecture?: string) {
     this.runtime = new QemuRuntime(paths, agents, changes, architecture);
     this.nbd = qemuNbdAccess(paths, this.runtime.vms, changes);
-    this.moments = qemuMomentAccess(this.runtime);
+    this.diskViews = qemuDiskViewAccess(this.runtime);
   }
 
   async probe(): Promise<DriverProbe> {

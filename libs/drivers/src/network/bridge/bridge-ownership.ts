@@ -1,11 +1,11 @@
 import { rm } from 'node:fs/promises';
 import { ipBatch } from '../../host/network/ip.js';
-import { readNote, writeNote } from '../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { BridgeParts, ObservedBridge, ObservedPort } from './bridge-links.js';
 import { exists, linkAttribute } from '../links/link-files.js';
 
 /** What the daemon has put on the host for a bridge. */
-interface BridgeNote extends BridgeParts {
+interface BridgeRecord extends BridgeParts {
   readonly hwaddr: string;
 }
 
@@ -16,7 +16,7 @@ const MARK = 'incus-managed';
  * Distinguishes a managed bridge and its addresses, routes and tunnels from the operator's.
  *
  * The network's directory alone proves nothing: it outlives a reboot or an evacuation, after which the operator may create a bridge of the
- * same name. A directory without a note is from an earlier version; its bridge counts as managed, with everything on it.
+ * same name. A directory without a record is from an earlier version; its bridge counts as managed, with everything on it.
  */
 export class BridgeOwnership {
   private readonly file: string;
@@ -31,16 +31,16 @@ export class BridgeOwnership {
   /** @param hwaddr The address that the bridge is to have, if known. */
   async ownsLink(hwaddr?: string): Promise<boolean> {
     if (!(await exists(`/sys/class/net/${this.name}/bridge`)) || !(await exists(this.dir))) return false;
-    const note = await this.note();
-    if (note === undefined || (await linkAttribute(this.name, 'ifalias')) === MARK) return true;
+    const recorded = await this.recorded();
+    if (recorded === undefined || (await linkAttribute(this.name, 'ifalias')) === MARK) return true;
     // The operator may have set an alias of their own.
     const present = await linkAttribute(this.name, 'address');
-    return present === note.hwaddr || present === hwaddr;
+    return present === recorded.hwaddr || present === hwaddr;
   }
 
-  /** Whether the network was on this host before the daemon kept notes, as after a takeover. */
+  /** Whether the network was on this host before the daemon kept records, as after a takeover. */
   async isInherited(): Promise<boolean> {
-    return (await exists(this.dir)) && (await this.note()) === undefined;
+    return (await exists(this.dir)) && (await this.recorded()) === undefined;
   }
 
   async markLink(): Promise<void> {
@@ -49,9 +49,9 @@ export class BridgeOwnership {
 
   /** The part of an existing bridge that the daemon may change: what it has added, and what is wanted now. */
   async ownPart(observed: { readonly bridge: ObservedBridge; readonly ports: readonly ObservedPort[] }, wanted?: BridgeParts) {
-    const note = await this.note();
-    if (note === undefined) return observed;
-    const isOwn = (part: keyof BridgeParts) => (item: string) => note[part].includes(item) || wanted?.[part].includes(item) === true;
+    const recorded = await this.recorded();
+    if (recorded === undefined) return observed;
+    const isOwn = (part: keyof BridgeParts) => (item: string) => recorded[part].includes(item) || wanted?.[part].includes(item) === true;
     const { bridge, ports } = observed;
     return {
       bridge: { ...bridge, addresses: bridge.addresses.filter(isOwn('addresses')), routes: bridge.routes.filter(isOwn('routes')) },
@@ -62,16 +62,16 @@ export class BridgeOwnership {
   /** @param parts During a change, both the old and the new ones. */
   async record(hwaddr: string, ...parts: readonly BridgeParts[]): Promise<void> {
     const all = (part: keyof BridgeParts): string[] => [...new Set(parts.flatMap((one) => one[part]))];
-    const note: BridgeNote = { hwaddr, addresses: all('addresses'), routes: all('routes'), tunnels: all('tunnels') };
-    if (JSON.stringify(note) === JSON.stringify(await this.note())) return;
-    await writeNote(this.file, note).catch(async (error: NodeJS.ErrnoException) => {
-      // A full disk must not keep the network down. Without a note the bridge counts as managed, as in earlier versions.
+    const recorded: BridgeRecord = { hwaddr, addresses: all('addresses'), routes: all('routes'), tunnels: all('tunnels') };
+    if (JSON.stringify(recorded) === JSON.stringify(await this.recorded())) return;
+    await writeRecord(this.file, recorded).catch(async (error: NodeJS.ErrnoException) => {
+      // A full disk must not keep the network down. Without a record the bridge counts as managed, as in earlier versions.
       if (error.code !== 'ENOSPC') throw error;
       await rm(this.file, { force: true });
     });
   }
 
-  private note(): Promise<BridgeNote | undefined> {
-    return readNote(this.file);
+  private recorded(): Promise<BridgeRecord | undefined> {
+    return readRecord(this.file);
   }
 }

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch, ipShow } from '../../host/network/ip.js';
-import { readNote, writeNote } from '../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import { hostInterfaceType } from '../links/host-interfaces.js';
 import type { ExternalInterface } from '../config/bridge-settings.js';
 import type { HostBridge } from './host-bridge.js';
@@ -19,12 +19,12 @@ interface Attached {
 }
 
 async function readAttached(path: string): Promise<Attached[]> {
-  return (await readNote<Attached[]>(path)) ?? [];
+  return (await readRecord<Attached[]>(path)) ?? [];
 }
 
 async function writeAttached(path: string, attached: readonly Attached[]): Promise<void> {
   if (attached.length === 0) return rm(path, { force: true });
-  await writeNote(path, attached);
+  await writeRecord(path, attached);
 }
 
 /** Undefined: there is no such interface. */

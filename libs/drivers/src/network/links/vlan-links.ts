@@ -32,8 +32,8 @@ export async function createVlan({ name, parent, id, gvrp = false }: VlanLink, m
 }
 
 /**
- * Whether the interface is still the VLAN that a network's note says it created. The note outlives a reboot; the VLAN does not.
- * @param isMarked False in the notes of earlier versions, which set no alias.
+ * Whether the interface is still the VLAN that a network's record says it created. The record outlives a reboot; the VLAN does not.
+ * @param isMarked False in the records of earlier versions, which set no alias.
  */
 export const isOwnVlan = async (name: string, isMarked = false): Promise<boolean> =>
   !isMarked || (await linkAttribute(name, 'ifalias')) === NETWORK_MARK;

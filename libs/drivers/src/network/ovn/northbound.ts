@@ -177,12 +177,12 @@ export class Northbound {
     // Outside the queue, so that callers share one failed attempt to connect.
     await this.use();
     const work = (): Promise<void> => this.untilCurrent(network, plan, operationsOf);
-    const turn = (this.queues.get(network) ?? Promise.resolve()).then(work, work);
-    this.queues.set(network, turn);
+    const queued = (this.queues.get(network) ?? Promise.resolve()).then(work, work);
+    this.queues.set(network, queued);
     try {
-      await turn;
+      await queued;
     } finally {
-      if (this.queues.get(network) === turn) this.queues.delete(network);
+      if (this.queues.get(network) === queued) this.queues.delete(network);
     }
   }
 

@@ -5,7 +5,7 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { networkNameError, requireName } from '@incus/api/values/names.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import { ipBatch } from '../../host/network/ip.js';
-import { readNote, writeNote } from '../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import { checkBgpPasswords } from '../config/bgp-peers.js';
 import type { NetworkDriver, NetworkSpec, NicReservation, ReservedAddresses } from '../driver.js';
 import { bringUp, hostInterfaceType, vlanInterfaceName } from '../links/host-interfaces.js';
@@ -27,7 +27,7 @@ interface Changed {
   readonly mtu?: number;
 }
 
-const NOTE = 'parent.json';
+const RECORD_FILE = 'parent.json';
 
 /** The interface of such a network: its parent, or the VLAN on it. */
 export const parentInterface = ({ parent = '', vlan = '' }: Config): string => (vlan === '' ? parent : vlanInterfaceName(parent, vlan));
@@ -96,7 +96,7 @@ export class ParentDriver implements NetworkDriver {
     const isMade = !isThere || (changed?.isMade === true && (await isOwnVlan(interfaceName, changed.isMarked)));
     const isMarked = !isThere || changed?.isMarked === true;
     if (isMade || former !== undefined)
-      await this.note(name, { name: interfaceName, isMade, isMarked, ...(former === undefined ? {} : { mtu: former }) });
+      await this.record(name, { name: interfaceName, isMade, isMarked, ...(former === undefined ? {} : { mtu: former }) });
     if (!isThere) await createVlan(link);
     if (mtu !== '') await ipBatch([`link set dev ${interfaceName} mtu ${Number(mtu)}`]);
   }
@@ -158,22 +158,22 @@ export class ParentDriver implements NetworkDriver {
   }
 
   private file(network: string): string {
-    return join(this.networksDir, network, NOTE);
+    return join(this.networksDir, network, RECORD_FILE);
   }
 
-  /** The directory never exists without the note: an empty one would claim a bridge of the same name as a managed one. */
-  private async note(network: string, changed: Changed): Promise<void> {
+  /** The directory never exists without the record: an empty one would claim a bridge of the same name as a managed one. */
+  private async record(network: string, changed: Changed): Promise<void> {
     const dir = join(this.networksDir, network);
-    if (await exists(dir)) return writeNote(this.file(network), changed);
+    if (await exists(dir)) return writeRecord(this.file(network), changed);
     // No network can have a name with a colon.
     const draft = `${dir}:new`;
     await mkdir(draft, { recursive: true, mode: 0o711 });
-    await writeNote(join(draft, NOTE), changed);
+    await writeRecord(join(draft, RECORD_FILE), changed);
     await rename(draft, dir);
   }
 
   private changed(network: string): Promise<Changed | undefined> {
-    return readNote(this.file(network));
+    return readRecord(this.file(network));
   }
 }
 

@@ -57,7 +57,7 @@ export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): Vo
 /**
  * Trees of files together with their disks, which are devices of the pool. A VM has both, a custom volume is one or the
  * other: then its directory is empty, and only says that it is there. The directory of a volume comes last and goes first where that
- * decides what there is; where a crash may come in between, a note says what was being done.
+ * decides what there is; where a crash may come in between, a record says what was being done.
  */
 export class TreesWithDisks implements Trees, TreeLimits {
   readonly clonesAtOnce: boolean;
@@ -66,7 +66,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   protected readonly damaged: DamagedTrees;
   /** Staged trees that will be disks. */
   private readonly bare = new Set<string>();
-  /** Failed steps that could not be taken back, by their notes: see {@link rejoinDisk}. */
+  /** Failed steps that could not be taken back, by their records: see {@link rejoinDisk}. */
   private readonly halfDone = new Map<string, Step>();
   private readonly rejoining = new Locks();
   /** The future volume of each staged tree, if known. */
@@ -159,7 +159,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     if (source.pool.path !== this.pool.path || !this.hasDisk(from)) return this.files.freeze(source, path);
     await this.rejoinDisk(path);
     await this.flush(from);
-    return this.noted({ to: path }, async () => {
+    return this.journaled({ to: path }, async () => {
       if (!(await this.disks.freeze({ ...source, pool: disksOf(source.pool) }, this.placeOf(path)))) return false;
       if (this.isBare(from)) mkdirSync(path, { mode: 0o700 });
       else await this.files.freeze(source, path);
@@ -198,7 +198,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     if (!this.hasDisk(from)) return move(this.files, from, to, volume);
     // The disk of a new volume may be younger than its limits.
     if (volume !== undefined) await this.disks.configureDisk?.(this.placeOf(from), volume);
-    await this.noted(this.stepOf(from, to), async () => {
+    await this.journaled(this.stepOf(from, to), async () => {
       const isBare = this.isBare(from);
       await move(this.disks, this.placeOf(from), this.placeOf(to));
       if (isBare) renameSync(from, to);
@@ -299,9 +299,9 @@ export class TreesWithDisks implements Trees, TreeLimits {
     let hasChanged = false;
     for (const name of existsSync(folder) ? readdirSync(folder) : []) {
       await reporting(this.onProblem, `Failed to finish the interrupted step "${join(folder, name)}"`, async () => {
-        // An incomplete note means that the step had not begun.
+        // An incomplete record means that the step had not begun.
         if (!name.endsWith('.new'))
-          hasChanged = (await this.settle(JSON.parse(readFileSync(join(folder, name), 'utf8')) as Step)) || hasChanged;
+          hasChanged = (await this.recover(JSON.parse(readFileSync(join(folder, name), 'utf8')) as Step)) || hasChanged;
         rmSync(join(folder, name));
       });
     }
@@ -329,41 +329,41 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   /** Whether the disk at a place still belongs to the step that has left it there. */
-  protected maySettle(_place: string): Promise<boolean> {
+  protected mayRecover(_place: string): Promise<boolean> {
     return Promise.resolve(true);
   }
 
   /** Before trees are used: a failed step may have left the disk of one at the place of a different one. */
   protected async rejoinDisk(...paths: readonly string[]): Promise<void> {
-    for (const [note, step] of this.halfDone) {
+    for (const [recordFile, step] of this.halfDone) {
       const volumes = [step.from ?? step.to, step.to].map(volumeOf);
       if (!paths.some((path) => volumes.includes(volumeOf(relative(this.pool.path, path))))) continue;
-      await this.rejoining.run(note, async () => {
-        if (this.halfDone.has(note)) await this.settle(step);
-        rmSync(note, { force: true });
-        this.halfDone.delete(note);
+      await this.rejoining.run(recordFile, async () => {
+        if (this.halfDone.has(recordFile)) await this.recover(step);
+        rmSync(recordFile, { force: true });
+        this.halfDone.delete(recordFile);
       });
     }
   }
 
   /** Takes back what was done to a disk alone. */
-  private async settle({ from, to }: Step): Promise<boolean> {
+  private async recover({ from, to }: Step): Promise<boolean> {
     const path = join(this.pool.path, to);
     const place = this.placeOf(path);
     if (!this.hasDisk(path)) return false;
     const back = from === undefined ? undefined : this.placeOf(join(this.pool.path, from));
     if (back !== undefined && /^[^/]+-snapshots\/[^/]+$/.test(to)) {
-      await this.settleSnapshots(path, back);
+      await this.recoverSnapshots(path, back);
       return true;
     }
     const isHalfDone = !existsSync(path) && (back === undefined || !existsSync(back));
-    if (!isHalfDone || !(await this.maySettle(place))) return false;
+    if (!isHalfDone || !(await this.mayRecover(place))) return false;
     await (back === undefined ? this.discardDisk(place) : this.disks.move(place, back));
     return true;
   }
 
   /** LVM renames the snapshots of a volume one by one, so any number of disks may be ahead of their files. */
-  private async settleSnapshots(path: string, back: string): Promise<void> {
+  private async recoverSnapshots(path: string, back: string): Promise<void> {
     const place = this.placeOf(path);
     if (!existsSync(path) && !existsSync(back)) return this.disks.move(place, back);
     for (const name of readdirSync(place))
@@ -408,21 +408,21 @@ export class TreesWithDisks implements Trees, TreeLimits {
     removeEmptyFolder(place);
   }
 
-  private async noted<T>(paths: Step | undefined, work: () => Promise<T>): Promise<T> {
+  private async journaled<T>(paths: Step | undefined, work: () => Promise<T>): Promise<T> {
     if (paths === undefined) return work();
     const { from, to } = paths;
-    const note = join(this.pool.path, STEPS, randomBytes(8).toString('hex'));
+    const recordFile = join(this.pool.path, STEPS, randomBytes(8).toString('hex'));
     const inPool = (path: string): string => relative(this.pool.path, path);
     const step: Step = { to: inPool(to), ...(from === undefined ? {} : { from: inPool(from) }) };
-    mkdirSync(dirname(note), { recursive: true, mode: 0o700 });
-    writeFileSync(`${note}.new`, JSON.stringify(step), { flush: true });
-    renameSync(`${note}.new`, note);
+    mkdirSync(dirname(recordFile), { recursive: true, mode: 0o700 });
+    writeFileSync(`${recordFile}.new`, JSON.stringify(step), { flush: true });
+    renameSync(`${recordFile}.new`, recordFile);
     try {
       const result = await work();
-      rmSync(note);
+      rmSync(recordFile);
       return result;
     } catch (error) {
-      this.halfDone.set(note, step);
+      this.halfDone.set(recordFile, step);
       await this.rejoinDisk(to);
       throw error;
     }

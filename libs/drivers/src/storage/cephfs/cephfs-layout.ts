@@ -10,8 +10,8 @@ import { MEMBERS, snapshotPath, sourcePath, volumePath } from '../layout/volume-
 
 export const DRIVER_NAME = 'cephfs';
 export const CONTENT = ['custom', 'custom-snapshots'] as const;
-/** Has a note for each volume whose name or content is being changed, and the lock file of each change of content. */
-export const NOTES = '.changes';
+/** Has a record for each volume whose name or content is being changed, and the lock file of each change of content. */
+export const JOURNAL = '.changes';
 
 /** The directory that only this member uses. */
 export const ownRootOf = (pool: PoolSpec): string => join(pool.path, MEMBERS, pool.member ?? '0');

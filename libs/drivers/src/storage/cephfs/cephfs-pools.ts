@@ -12,7 +12,7 @@ import { isDirectory, MEMBERS } from '../layout/volume-layout.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
 import { outputOf, runBounded } from './bounded-programs.js';
 import { CEPHFS_POOL_KEYS, sourceOf } from './cephfs-keys.js';
-import { CONTENT, NOTES, ownRootOf } from './cephfs-layout.js';
+import { CONTENT, JOURNAL, ownRootOf } from './cephfs-layout.js';
 import type { CephfsParts } from './cephfs-parts.js';
 import { ensureFileSystem } from './file-system-creation.js';
 import { type CephfsMount, isMounted, mountCephfs, unmountCephfs } from './kernel-mount.js';
@@ -119,7 +119,7 @@ export class CephfsPools implements Pools {
     const step = (...argv: [string, ...string[]]) => runBounded(argv, PATIENCE_MS);
     outputOf(await step('rm', '--recursive', '--force', '--one-file-system', '--', ownRootOf(pool)));
     const isLast = (await step('rmdir', '--', join(pool.path, MEMBERS))).exitCode === 0;
-    if (isLast) await step('rmdir', '--', ...[NOTES, ...shared].map((name) => join(pool.path, name)));
+    if (isLast) await step('rmdir', '--', ...[JOURNAL, ...shared].map((name) => join(pool.path, name)));
     await this.unmount(pool);
   }
 }

@@ -9,7 +9,7 @@ import type { OnProblem } from '../programs/programs.js';
 import { isMissing, outputOf, runBounded, runPlainly } from './bounded-programs.js';
 import { CephfsFiles } from './cephfs-files.js';
 import { parsePlace, sourceOf } from './cephfs-keys.js';
-import { CONTENT, NOTES, ownRootOf } from './cephfs-layout.js';
+import { CONTENT, JOURNAL, ownRootOf } from './cephfs-layout.js';
 import { type CephfsMount, isMounted, mountCephfs } from './kernel-mount.js';
 import { Liveness, PATIENCE_MS } from './liveness.js';
 import { StagingArea } from './staging-area.js';
@@ -69,7 +69,7 @@ export class MountedPools {
       await mountCephfs(mountOf(pool), pool.path);
     }
     const ownRoot = ownRootOf(pool);
-    const own = [join(pool.path, NOTES), join(pool.path, MEMBERS), ownRoot, join(ownRoot, STAGING)];
+    const own = [join(pool.path, JOURNAL), join(pool.path, MEMBERS), ownRoot, join(ownRoot, STAGING)];
     for (const [mode, paths] of [['711', CONTENT.map((name) => join(pool.path, name))] as const, ['700', own] as const])
       outputOf(await runBounded(['mkdir', '--parents', `--mode=${mode}`, '--', ...paths], PATIENCE_MS));
     const files = new CephfsFiles(new Liveness(pool.name, () => this.probe(pool, stopped)), stopped);

@@ -1,4 +1,4 @@
-import type { ByteRange } from '../../disk/disk-moment.js';
+import type { ByteRange } from '../../disk/disk-view.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from './specs.js';
 
 /** A copy of a volume at one instant. It has no name, does not depend on the volume, and a crash leaves nothing of it. */

@@ -42,7 +42,7 @@ export interface Volumes {
   prepareHandover?(pool: PoolSpec, volume: VolumeRef): Promise<Handover | undefined>;
   /**
    * In a pool where one member holds each volume: lets a VM on this member open the disk of a different member's volume. The files beside
-   * the disk are a copy. The loan ends with {@link deactivate}, or becomes this member's hold with {@link activate} when the row has moved.
+   * the disk are a copy. The mapping is retained until {@link deactivate}, or becomes this member's hold with {@link activate} when the row has moved.
    * Undefined unless the capability is `lendsDisks`.
    */
   borrow?(pool: PoolSpec, volume: VolumeRef): Promise<void>;

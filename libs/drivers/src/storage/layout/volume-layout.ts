@@ -48,7 +48,7 @@ export const STEPS = '.steps';
 /** Directories whose content is deleted with the pool: cached images, and staged, discarded and replaced trees. */
 export const OWN_FOLDERS: Readonly<Record<string, number>> = { images: 0o700, [STAGING]: 0o700, [TRASH]: 0o700, [FORMER]: 0o700 };
 
-/** In a pool whose volumes one member at a time holds, this has the notes of what this member holds. */
+/** In a pool whose volumes one member at a time holds, this has the records of what this member holds. */
 export const HOLDS = '.holds';
 
 /** In a shared pool, this has a private subdirectory for each member. */

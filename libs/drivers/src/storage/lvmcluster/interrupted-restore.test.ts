@@ -48,7 +48,7 @@ describe.each<[string, Group, string]>([
   });
 });
 
-test('the member that began a restore keeps both contents, for its notes to decide', () => {
+test('the member that began a restore keeps both contents, for its journal to decide', () => {
   expect(repaired(BOTH, false)).toEqual(BOTH);
 });
 

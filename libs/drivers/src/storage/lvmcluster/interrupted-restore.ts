@@ -10,9 +10,9 @@ export interface Repair {
 const isSameKind = (one: OwnVolume, other: OwnVolume): boolean => (one.diskPlace === undefined) === (other.diskPlace === undefined);
 
 /**
- * The steps that leave a volume with all of its former or all of its new content. A member that takes over lacks the notes of the one
+ * The steps that leave a volume with all of its former or all of its new content. A member that takes over lacks the records of the one
  * that crashed, so the names decide. A crash between these steps leads to the same end.
- * @param isTakeover A different member began the restore. Otherwise the daemon's own notes decide about one that has both contents.
+ * @param isTakeover A different member began the restore. Otherwise the daemon's own records decide about one that has both contents.
  */
 export function repairsOf({ volume, current, former }: VolumeParts, isTakeover: boolean): Repair[] {
   const steps = (action: Repair['action'], parts: readonly OwnVolume[]): Repair[] => parts.map((part) => ({ action, part }));

@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path';
 import { invalid, notImplemented } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { sourceOf } from '../block/loop-file.js';
-import { noteUse, wasUsed } from '../block/pool-use.js';
+import { recordUse, wasUsed } from '../block/pool-use.js';
 import { isChanged, requireUnchanged } from '../config/volume-config.js';
 import type { PoolResources } from '../contract/pools.js';
 import type { Config, PoolSpec } from '../contract/specs.js';
@@ -42,7 +42,7 @@ export class LvmClusterBackEnd implements TreeBackEnd {
 
   async create(pool: PoolSpec, undo: Undo): Promise<Config> {
     if (await this.hasOtherMembers(pool)) await joinGroup(pool);
-    else await claimGroup(pool, undo, () => noteUse(pool));
+    else await claimGroup(pool, undo, () => recordUse(pool));
     return { ...pool.config, 'source.wipe': '', source: groupOf(pool) };
   }
 
@@ -59,7 +59,7 @@ export class LvmClusterBackEnd implements TreeBackEnd {
     await startLocking(name, LOCK_START_MS);
     // One that comes from stock Incus lacks our tag.
     if (!tags.includes(ownerOf(pool))) await lvm('vgchange', '--addtag', USED, '--addtag', ownerOf(pool), name);
-    noteUse(pool);
+    recordUse(pool);
     const trees = SharedTrees.of(pool, this.copier, onProblem);
     await trees.mount();
     return { trees, limits: trees, stop: () => trees.stop() };
@@ -93,7 +93,7 @@ export class LvmClusterBackEnd implements TreeBackEnd {
     return this.unmount(pool);
   }
 
-  /** It holds only mount points and notes, and nothing is mounted any more. */
+  /** It holds only mount points and records, and nothing is mounted any more. */
   async removeFolder(path: string): Promise<void> {
     if (existsSync(path)) await removeTree(path);
   }

@@ -26,7 +26,7 @@ import type { OwnVolume } from '../lvm/own-volumes.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
-import { DiskLoans } from './disk-loans.js';
+import { RetainedDisks } from './retained-disks.js';
 import { holderTag, holderTagsOf, readGroup, readVolume, volumeAt, type VolumeParts } from './group-content.js';
 import { SharedDisks } from './shared-disks.js';
 import { SharedFiles } from './shared-files.js';
@@ -39,9 +39,9 @@ export class SharedTrees extends TreesWithDisks {
   private readonly held = new Set<string>();
   /** Paths of the volumes that {@link leave} has not finished with, for example because a snapshot was open. */
   private readonly leaving = new Set<string>();
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
   private readonly claims: VolumeClaims;
-  private readonly loans: DiskLoans;
+  private readonly retained: RetainedDisks;
 
   private constructor(
     pool: PoolSpec,
@@ -51,7 +51,7 @@ export class SharedTrees extends TreesWithDisks {
   ) {
     super(pool, sharedFiles, sharedDisks, sharedFiles, onProblem);
     this.claims = new VolumeClaims(pool, onProblem);
-    this.loans = new DiskLoans(pool, (volume) => this.leaveIf(volume, () => this.loans.isIdle(volume)), onProblem);
+    this.retained = new RetainedDisks(pool, (volume) => this.leaveIf(volume, () => this.retained.isIdle(volume)), onProblem);
   }
 
   static of(pool: PoolSpec, copier: Copier, onProblem: OnProblem): SharedTrees {
@@ -85,12 +85,12 @@ export class SharedTrees extends TreesWithDisks {
   }
 
   stop(): Promise<void> {
-    return this.loans.stop();
+    return this.retained.stop();
   }
 
   /** See `Trees.locate`. */
   locate(volume: VolumeRef): Promise<void> {
-    return this.inTurn(volume, async () => {
+    return this.withLock(volume, async () => {
       if (this.isHeld(volume) || !this.isStored(volume)) return;
       const found = await readVolume(this.pool, volume);
       // Snapshots alone belong to a volume that is being renamed.
@@ -102,7 +102,7 @@ export class SharedTrees extends TreesWithDisks {
   async findUnknown(): Promise<void> {
     for (const found of (await readGroup(this.pool)).volumes) {
       const { volume } = found;
-      await this.inTurn(volume, async () => {
+      await this.withLock(volume, async () => {
         if (this.isHeld(volume) || this.isStored(volume) || this.isElsewhere(volume)) return;
         await this.take(found, 0).catch(async (error: unknown) => {
           await this.leave(volume);
@@ -145,11 +145,11 @@ export class SharedTrees extends TreesWithDisks {
   /** See `Volumes.borrow`. */
   borrow(volume: VolumeRef): Promise<void> {
     const path = volumePath(this.pool, volume);
-    return this.inTurn(volume, async () => {
+    return this.withLock(volume, async () => {
       if (!this.isElsewhere(volume)) return;
       if (volume.type === 'custom') {
         this.held.delete(path);
-        this.loans.add(volume);
+        this.retained.add(volume);
       } else {
         if (this.hasTraces(volume)) await this.leave(volume);
         await this.sharedFiles.borrowCopy(path);
@@ -174,7 +174,7 @@ export class SharedTrees extends TreesWithDisks {
     const { all, current } = await this.claims.claim(found, patienceMs).catch((error: unknown) => {
       throw faultFrom(`Failed to take over volume "${volume.diskName}"`, error);
     });
-    this.loans.delete(volume);
+    this.retained.delete(volume);
     for (const part of all) makePlace(part.diskPlace ?? part.path);
     for (const place of emptyPlaces(this.pool, diskPlacesOf(all)).keys()) makePlace(place);
     this.held.add(path);
@@ -187,11 +187,11 @@ export class SharedTrees extends TreesWithDisks {
     await this.removePlaces(volume);
     await this.claims.release((await readVolume(this.pool, volume))?.all ?? []);
     this.leaving.delete(volumePath(this.pool, volume));
-    this.loans.delete(volume);
+    this.retained.delete(volume);
   }
 
   private leaveIf(volume: VolumeRef, isDue: () => boolean | Promise<boolean>): Promise<void> {
-    return this.inTurn(volume, async () => {
+    return this.withLock(volume, async () => {
       if (await isDue()) await this.leave(volume);
     });
   }
@@ -202,8 +202,8 @@ export class SharedTrees extends TreesWithDisks {
     const present = all.filter((parts) => this.hasTraces(parts.volume) || parts.all.some((part) => this.isActive(part)));
     for (const { volume } of present.filter((parts) => this.isElsewhere(parts.volume)))
       await reporting(this.onProblem, `Failed to release volume "${volume.diskName}"`, async () => {
-        if (!(await this.loans.isOpen(volume))) await this.leave(volume);
-        else if (volume.type === 'custom') this.loans.add(volume);
+        if (!(await this.retained.isOpen(volume))) await this.leave(volume);
+        else if (volume.type === 'custom') this.retained.add(volume);
         else kept.add(volumePath(this.pool, volume));
       });
     // A borrowed copy of a VM's files may have outlived the VM.
@@ -230,8 +230,8 @@ export class SharedTrees extends TreesWithDisks {
   }
 
   /** Taking and leaving one volume never overlap. */
-  private inTurn(volume: VolumeRef, work: () => Promise<void>): Promise<void> {
-    return this.turns.run(volumePath(this.pool, volume), work);
+  private withLock(volume: VolumeRef, work: () => Promise<void>): Promise<void> {
+    return this.locks.run(volumePath(this.pool, volume), work);
   }
 
   private isStored(volume: VolumeRef): boolean {

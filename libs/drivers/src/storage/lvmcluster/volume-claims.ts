@@ -31,7 +31,7 @@ export class VolumeClaims {
     // The former holder may have changed it before it let go.
     const parts = await this.reread(found);
     if (String(contentNames(parts)) !== String(contentNames(found))) return this.claim(parts, patienceMs);
-    return this.settle(parts);
+    return this.recover(parts);
   }
 
   /** With few calls to LVM, each of which reads the whole group. A volume that cannot be claimed is reported and left out. */
@@ -42,7 +42,7 @@ export class VolumeClaims {
     const claimed: VolumeParts[] = [];
     for (const parts of found)
       await reporting(this.onProblem, `Volume "${parts.volume.diskName}" of pool "${this.pool.name}" is unusable`, async () => {
-        claimed.push(await (areLocked && !this.isTakeover(parts) ? this.settle(parts) : this.claim(parts, 0)));
+        claimed.push(await (areLocked && !this.isTakeover(parts) ? this.recover(parts) : this.claim(parts, 0)));
       });
     return claimed;
   }
@@ -73,7 +73,7 @@ export class VolumeClaims {
   }
 
   /** Under the lock: completes what a crash interrupted, and tags the volume as this member's. */
-  private async settle(found: VolumeParts): Promise<VolumeParts> {
+  private async recover(found: VolumeParts): Promise<VolumeParts> {
     const tag = holderTag(this.pool);
     if (this.pool.storedVolume?.(found.volume) === undefined && holderTagsOf(found.all).length === 0) await this.requireRaw(found);
     const parts = await this.repair(found);

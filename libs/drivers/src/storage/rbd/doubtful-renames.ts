@@ -2,7 +2,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
-import { readNote, writeNote } from '../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { HOLDS } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
@@ -31,7 +31,7 @@ const SUFFIX = '.rename';
 export class DoubtfulRenames {
   private readonly directory: string;
   private readonly open = new Map<string, Rename>();
-  private readonly turns = new Locks();
+  private readonly fileLocks = new Locks();
 
   constructor(
     private readonly pool: PoolSpec,
@@ -48,7 +48,7 @@ export class DoubtfulRenames {
     } catch (error) {
       if (error instanceof Fault && error.kind === 'unavailable') {
         const file = join(this.directory, rename.id + SUFFIX);
-        await writeNote(file, rename).finally(() => this.open.set(file, rename));
+        await writeRecord(file, rename).finally(() => this.open.set(file, rename));
       }
       throw error;
     }
@@ -58,7 +58,7 @@ export class DoubtfulRenames {
   async recover(onProblem: OnProblem): Promise<boolean> {
     const files = (await readdir(this.directory)).filter((name) => name.endsWith(SUFFIX)).map((name) => join(this.directory, name));
     for (const file of files) {
-      const rename = await readNote<Rename>(file);
+      const rename = await readRecord<Rename>(file);
       if (rename === undefined) await rm(file);
       else this.open.set(file, rename);
     }
@@ -71,7 +71,7 @@ export class DoubtfulRenames {
   async undo(...images: readonly string[]): Promise<void> {
     for (const [file, rename] of this.open) {
       if (!images.includes(rename.from) && !images.includes(rename.to)) continue;
-      await this.turns.run(file, async () => {
+      await this.fileLocks.run(file, async () => {
         if (this.open.get(file) !== rename) return;
         await this.undoOne(rename);
         await rm(file, { force: true });

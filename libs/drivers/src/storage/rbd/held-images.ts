@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { atOnce } from '@incus/base/at-once.js';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { readNote, writeNote } from '../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { FormerHolder, PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
@@ -14,7 +14,7 @@ import { isMapped, mapImage, type Mapping, unmap } from './kernel-devices.js';
 import type { OsdPool } from './osd-pool.js';
 
 /** One file for each mapping. It outlives the daemon and a reboot, and proves which records in Ceph are this member's. */
-interface Note {
+interface JournalRecord {
   /** The name under which it was mapped. */
   readonly image: string;
   /** Missing until the kernel has answered. */
@@ -81,15 +81,15 @@ export class HeldImages {
   /** The mappings of an earlier daemon, by image ID, until {@link map} adopts them or {@link releaseUnused} ends them. */
   private readonly inherited = new Map<string, Hold>();
 
-  /** Reads the notes, and lets go of what a crash or a reboot has ended. */
+  /** Reads the records, and lets go of what a crash or a reboot has ended. */
   async load(): Promise<void> {
     makeFolder(this.directory, 0o700);
     const files = (await readdir(this.directory)).filter((name) => name.endsWith('.json')).map((name) => join(this.directory, name));
     await atOnce(files, LANES, async (file) => {
-      const settle = (work: () => Promise<void>) => reporting(this.onProblem, `Failed to settle the mapping noted in "${file}"`, work);
-      const { image, mapping, mayHaveLock = false, isBorrowed = false } = (await readNote<Note>(file)) ?? { image: '' };
+      const recover = (work: () => Promise<void>) => reporting(this.onProblem, `Failed to recover the mapping recorded in "${file}"`, work);
+      const { image, mapping, mayHaveLock = false, isBorrowed = false } = (await readRecord<JournalRecord>(file)) ?? { image: '' };
       if (mapping === undefined)
-        return settle(async () => {
+        return recover(async () => {
           if (image !== '') await unmap(this.osd, this.osd.spec(image));
           await rm(file, { force: true });
         });
@@ -98,13 +98,13 @@ export class HeldImages {
       const isHolder = mayHaveLock && (await isMapped(hold)) && (await this.ownRecord(hold)) !== undefined;
       if (isHolder) this.inherited.set(hold.id, hold);
       else if (isBorrowed && (await isMapped(hold))) this.holds.set(image, hold);
-      else await settle(() => this.end(image, hold));
+      else await recover(() => this.end(image, hold));
     });
   }
 
-  /** Lets go of the inherited mappings that no volume has claimed. @param withLoans Also of the borrowed ones. */
-  async releaseUnused(withLoans = false): Promise<void> {
-    for (const image of withLoans ? [...this.holds.keys()] : []) if (this.isBorrowed(image)) await this.release(image);
+  /** Lets go of the inherited mappings that no volume has claimed. @param withRetained Also of the borrowed ones. */
+  async releaseUnused(withRetained = false): Promise<void> {
+    for (const image of withRetained ? [...this.holds.keys()] : []) if (this.isBorrowed(image)) await this.release(image);
     await atOnce([...this.inherited.values()], LANES, (hold) =>
       reporting(this.onProblem, `Failed to release "${hold.device}"`, async () => {
         await this.end(hold.device, hold);
@@ -143,7 +143,7 @@ export class HeldImages {
     const device = await this.map(image);
     const hold = this.holdOf(image);
     hold.isBorrowed = true;
-    await this.note(image, hold);
+    await this.record(image, hold);
     return device;
   }
 
@@ -177,7 +177,7 @@ export class HeldImages {
     if (hold.confirmedAtMs !== undefined) return true;
     hold.mayHaveLock = true;
     hold.record = undefined;
-    await this.note(image, hold);
+    await this.record(image, hold);
     const deadlineMs = performance.now() + (claim?.patienceMs ?? 0);
     const firstPauses = [...FIRST_PAUSES_MS];
     while (!(await this.locks.take(hold.id, { member: this.pool.member ?? '', address: hold.address }))) {
@@ -192,7 +192,7 @@ export class HeldImages {
       if (isLost) {
         await this.locks.block(holder.address);
         await this.locks.drop(hold.id, holder);
-        // The lender's VM has been paused since before the loan was used.
+        // The lender's VM has been paused since before the retained mapping was used.
         if (hold.isBorrowed) continue;
         hold.mayHaveLock = false;
         return false;
@@ -205,11 +205,11 @@ export class HeldImages {
   }
 
   /** When all images of a borrowed volume are locked. */
-  async endLoan(image: string): Promise<void> {
+  async endRetention(image: string): Promise<void> {
     const hold = this.holdOf(image);
     if (!hold.isBorrowed) return;
     hold.isBorrowed = false;
-    await this.note(image, hold);
+    await this.record(image, hold);
   }
 
   /** Whether no member has broken the lock. It also fails in time when Ceph is silent, where the file system would hang. */
@@ -315,10 +315,10 @@ export class HeldImages {
 
   private async mapAnew(image: string): Promise<Hold> {
     const file = join(this.directory, `${randomBytes(8).toString('hex')}.json`);
-    await writeNote(file, { image } satisfies Note);
+    await writeRecord(file, { image } satisfies JournalRecord);
     try {
       const hold = { ...(await mapImage(this.osd, image)), file, mayHaveLock: false, isBorrowed: false, confirmedAtMs: undefined };
-      await this.note(image, hold);
+      await this.record(image, hold);
       return hold;
     } catch (error) {
       // After a timeout the kernel may still map it.
@@ -327,8 +327,8 @@ export class HeldImages {
     }
   }
 
-  private note(image: string, { file, device, id, address, mayHaveLock, isBorrowed }: Hold): Promise<void> {
-    return writeNote(file, { image, mapping: { device, id, address }, mayHaveLock, isBorrowed } satisfies Note);
+  private record(image: string, { file, device, id, address, mayHaveLock, isBorrowed }: Hold): Promise<void> {
+    return writeRecord(file, { image, mapping: { device, id, address }, mayHaveLock, isBorrowed } satisfies JournalRecord);
   }
 
   private holdOf(image: string): Hold {

@@ -4,7 +4,7 @@ import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { fileSystemOf } from '../block/file-systems.js';
-import { noteUse, wasUsed } from '../block/pool-use.js';
+import { recordUse, wasUsed } from '../block/pool-use.js';
 import { cephName } from '../ceph/ceph-keys.js';
 import { isChanged, requireUnchanged } from '../config/volume-config.js';
 import type { PoolResources } from '../contract/pools.js';
@@ -67,7 +67,7 @@ export class RbdBackEnd implements TreeBackEnd {
       const what = `Pool '${osd.name}' in cluster '${osd.client.cluster}'`;
       throw invalid(`${what} seems to be in use by another Incus instance. Use 'ceph.osd.force_reuse=true' to force`);
     }
-    noteUse(pool);
+    recordUse(pool);
     if (images === undefined) {
       await osd.client.ok('ceph', ['osd', 'pool', 'create', osd.name, pool.config['ceph.osd.pg_num'] ?? '32']);
       undo.add('remove the OSD pool', () => removeOsdPool(osd));
@@ -95,7 +95,7 @@ export class RbdBackEnd implements TreeBackEnd {
   async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
     const trees = RbdTrees.of(pool, this.copier, onProblem);
     await trees.mount();
-    noteUse(pool);
+    recordUse(pool);
     return { trees, limits: trees, trash: trees.parts.zombies };
   }
 
@@ -154,7 +154,7 @@ export class RbdBackEnd implements TreeBackEnd {
     return this.unmount(pool);
   }
 
-  /** It holds only mount points and notes, and nothing is mounted any more. */
+  /** It holds only mount points and records, and nothing is mounted any more. */
   async removeFolder(path: string): Promise<void> {
     if (existsSync(path)) await removeTree(path);
   }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import type { ByteRange } from '../../disk/disk-moment.js';
+import type { ByteRange } from '../../disk/disk-view.js';
 import { isLinked, linkDevice, unlinkDevices } from '../block/device-links.js';
 import type { DiskTrees } from '../block/disk-trees.js';
 import { makePlace } from '../block/mounted-places.js';

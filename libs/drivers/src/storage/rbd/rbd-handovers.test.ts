@@ -11,7 +11,7 @@ const DISK = { id: 'id-disk', snapshots: ['snapshot_a', 'snapshot_b'] };
 
 /** The target of a move, after it has mapped both images of a VM and got its row. */
 async function target() {
-  const [mapped, turns] = [new Set<string>(), new Locks()];
+  const [mapped, locks] = [new Set<string>(), new Locks()];
   let owner = 'other';
   const held = {
     map: (image: string) => mapped.add(image),
@@ -19,7 +19,7 @@ async function target() {
     idOf: (image: string) => `id-${image}`,
   };
   const volumes = {
-    inTurn: (_: VolumeRef, work: () => Promise<void>) => turns.run('', work),
+    withLock: (_: VolumeRef, work: () => Promise<void>) => locks.run('', work),
     ownerOf: () => owner,
     hasTraces: () => mapped.size > 0,
     possibleParts: () => [{ image: 'files' }, { image: 'disk' }],
@@ -29,7 +29,7 @@ async function target() {
     throw error;
   });
   const handover = handovers.prepare(VM);
-  const mappings = (): Promise<string[]> => turns.run('', () => Promise.resolve([...mapped]));
+  const mappings = (): Promise<string[]> => locks.run('', () => Promise.resolve([...mapped]));
   expect(await mappings()).toEqual(['files', 'disk']);
   owner = 'this';
   return { handovers, handover, mappings };

@@ -26,7 +26,7 @@ export class RbdHandovers {
   prepare(volume: VolumeRef): Handover {
     const arrival: Arrival = { receipt: undefined };
     const inBackground = (what: string, work: () => Promise<void>): void =>
-      void reporting(this.onProblem, `Failed to ${what} volume "${volume.diskName}"`, () => this.volumes.inTurn(volume, work));
+      void reporting(this.onProblem, `Failed to ${what} volume "${volume.diskName}"`, () => this.volumes.withLock(volume, work));
     inBackground('prepare the move of', async () => {
       if (this.volumes.ownerOf(volume) !== 'other') return void (await this.volumes.isHere(volume));
       if (this.volumes.hasTraces(volume)) return;
@@ -47,7 +47,7 @@ export class RbdHandovers {
     };
   }
 
-  /** In the volume's turn. @returns undefined unless the mapped images are those of the receipt */
+  /** The caller holds the volume's lock. @returns undefined unless the mapped images are those of the receipt */
   use(volume: VolumeRef): KnownSnapshots | undefined {
     const receipt = this.arrivals.get(keyOf(volume))?.receipt;
     this.forget(volume);

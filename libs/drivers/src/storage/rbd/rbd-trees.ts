@@ -81,7 +81,7 @@ export class RbdTrees extends TreesWithDisks {
 
   /** See `Trees.locate`. */
   async locate(volume: VolumeRef): Promise<void> {
-    await this.volumes.inTurn(volume, async () => {
+    await this.volumes.withLock(volume, async () => {
       await this.undoFailedRename(volume);
       if (await this.volumes.isHere(volume)) return;
       const known = this.handovers.use(volume);
@@ -102,7 +102,7 @@ export class RbdTrees extends TreesWithDisks {
   async borrow(volume: VolumeRef): Promise<void> {
     const path = volumePath(this.pool, volume);
     const place = this.placeOf(path);
-    await this.volumes.inTurn(volume, async () => {
+    await this.volumes.withLock(volume, async () => {
       if (this.volumes.ownerOf(volume) === 'this') return;
       if (volume.type !== 'custom' || !this.volumes.isBorrowed(volume)) await this.leave(volume);
       if (volume.type === 'custom') makePlace(path);
@@ -127,7 +127,7 @@ export class RbdTrees extends TreesWithDisks {
     const images = await this.images();
     const unknown = this.candidates(images).filter((volume) => this.volumes.ownerOf(volume) === undefined);
     await atOnce(unknown, LANES, (volume) =>
-      this.volumes.inTurn(volume, async () => {
+      this.volumes.withLock(volume, async () => {
         if (await this.volumes.isHere(volume)) return;
         if (!this.volumes.hasTraces(volume)) await this.volumes.requireUnwatched(volume, images);
         await this.take(volume, images, 0);
@@ -166,7 +166,7 @@ export class RbdTrees extends TreesWithDisks {
   async deactivate(path: string): Promise<void> {
     const { volume } = this.rbdFiles.placeAt(path);
     if (volume === undefined || !this.volumes.hasTraces(volume)) return;
-    await this.volumes.inTurn(volume, async () => {
+    await this.volumes.withLock(volume, async () => {
       if (this.volumes.ownerOf(volume) !== 'this') await this.leave(volume);
     });
   }
@@ -174,7 +174,7 @@ export class RbdTrees extends TreesWithDisks {
   override async move(from: string, to: string, spec?: VolumeSpec): Promise<void> {
     const { kind, volume } = this.rbdFiles.placeAt(to);
     if (kind === 'image') {
-      // Without a note: a disk that has this name is complete, and other members may be using it.
+      // Without a record: a disk that has this name is complete, and other members may be using it.
       if (existsSync(this.placeOf(from))) await this.rbdDisks.move(this.placeOf(from), this.placeOf(to));
       return this.rbdFiles.move(from, to);
     }
@@ -200,7 +200,7 @@ export class RbdTrees extends TreesWithDisks {
   }
 
   /** A member that has taken the volume since may have given the same name to a snapshot of its own. */
-  protected override async maySettle(place: string): Promise<boolean> {
+  protected override async mayRecover(place: string): Promise<boolean> {
     const { kind, image } = this.rbdDisks.placeAt(place);
     return kind !== 'snapshot' || this.parts.held.isHolder(image);
   }

@@ -31,7 +31,7 @@ export type KnownSnapshots = ReadonlyMap<string, readonly string[]>;
 export class RbdVolumes {
   /** Paths of volumes whose directories are complete. */
   private readonly here = new Set<string>();
-  private readonly turns = new Locks();
+  private readonly locks = new Locks();
 
   constructor(
     private readonly pool: PoolSpec,
@@ -49,8 +49,8 @@ export class RbdVolumes {
   }
 
   /** Taking and leaving one volume never overlap. */
-  inTurn<T>(volume: VolumeRef, work: () => Promise<T>): Promise<T> {
-    return this.turns.run(volumePath(this.pool, volume), work);
+  withLock<T>(volume: VolumeRef, work: () => Promise<T>): Promise<T> {
+    return this.locks.run(volumePath(this.pool, volume), work);
   }
 
   /** For a volume that was created or renamed here. */
@@ -120,7 +120,7 @@ export class RbdVolumes {
       return { trees, path, image, others: snapshots.has(MARKS.former) ? [...others, trees.formerOf(path)] : others };
     });
     for (const { path, others } of taken) for (const place of [path, ...others]) makePlace(place);
-    for (const { image } of taken) await held.endLoan(image);
+    for (const { image } of taken) await held.endRetention(image);
     if (taken.length > 0) this.made(volume);
     return taken;
   }

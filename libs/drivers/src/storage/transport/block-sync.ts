@@ -3,7 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import type { Piece } from '../../disk/disk-content.js';
-import type { ByteRange, DiskMoment } from '../../disk/disk-moment.js';
+import type { ByteRange, DiskView } from '../../disk/disk-view.js';
 import { DiskPatcher, isZero } from '../../disk/disk-patcher.js';
 import { withStillDisk } from '../../disk/still-disk.js';
 import type { Channel } from './channel.js';
@@ -13,7 +13,7 @@ import { placed, recordOf } from './disk-transfer.js';
  * Makes a disk on a different member equal to a disk here.
  *
  * - `data`: the receiver's disk is blank.
- * - `changed`: it has the earlier moment.
+ * - `changed`: it has the earlier view.
  * - `compare`: it has anything. Both sides read their whole disk, and only the cells with different checksums are sent.
  */
 export type BlockMode = 'data' | 'changed' | 'compare';
@@ -27,7 +27,7 @@ interface BlockOrder {
   readonly signal: AbortSignal;
 }
 
-export async function sendBlocks(disk: DiskMoment, order: BlockOrder & { readonly onProgress: (bytes: number) => void }): Promise<void> {
+export async function sendBlocks(disk: DiskView, order: BlockOrder & { readonly onProgress: (bytes: number) => void }): Promise<void> {
   const { mode, channel, signal } = order;
   const ranges = mode === 'compare' ? await differences(disk, order) : mode === 'changed' ? disk.changed?.() : disk.data();
   if (ranges === undefined) throw invalid('The changed blocks of the disk are unknown');
@@ -75,7 +75,7 @@ export function copyCells(from: string, to: string, cells: Iterable<number>, sig
   });
 }
 
-async function differences(disk: DiskMoment, { channel, signal }: BlockOrder): Promise<ByteRange[]> {
+async function differences(disk: DiskView, { channel, signal }: BlockOrder): Promise<ByteRange[]> {
   const failed = new AbortController();
   const computed = checksums(disk, AbortSignal.any([signal, failed.signal]));
   // The disk is valid only until this returns, so the reading must have ended by then.
@@ -92,7 +92,7 @@ async function differences(disk: DiskMoment, { channel, signal }: BlockOrder): P
 }
 
 /** SHA-256 of each cell; zeros for a cell of zeros. */
-async function checksums(disk: DiskMoment, signal: AbortSignal): Promise<Buffer> {
+async function checksums(disk: DiskView, signal: AbortSignal): Promise<Buffer> {
   const sums = Buffer.alloc(Math.ceil(disk.bytes / CELL_BYTES) * SUM_BYTES);
   let previous = -1;
   for await (const { start } of inCells(disk.data(), disk.bytes)) {

@@ -119,7 +119,7 @@ export class TreeRestores {
     await this.orUndo(pool, snapshot, () => this.check.admit(pool, snapshot, volumePath(pool, snapshot), 'pool'));
   }
 
-  /** If the way back fails too, the error says so, and the daemon keeps its note of the restore. */
+  /** If the way back fails too, the error says so, and the daemon keeps its record of the restore. */
   private async orUndo(pool: PoolSpec, volume: VolumeRef, step: () => Promise<unknown>): Promise<void> {
     await Undo.run((undo) => {
       undo.add('put the previous content back', () => this.undo(pool, volume));

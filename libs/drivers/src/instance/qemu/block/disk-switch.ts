@@ -105,7 +105,7 @@ export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: VmS
 export async function followNvram(monitor: QmpClient, pid: number, spec: VmSpec): Promise<void> {
   const [nvram] = await disksToCopy({ ...spec, tpms: [] }, []);
   if (nvram === undefined || !(await hasCoveredFile(pid, nvram.disk.path))) return;
-  await settleDisks(monitor, spec.volumePath);
+  await recoverDisks(monitor, spec.volumePath);
   if (!(await hasCoveredFile(pid, nvram.disk.path))) return;
   const job = {
     'job-id': jobOf(spec.volumePath, NVRAM_NODE),
@@ -116,7 +116,7 @@ export async function followNvram(monitor: QmpClient, pid: number, spec: VmSpec)
   try {
     await mirrorUntilReady(monitor, job, order, { what: 'copy', reason: 'does the pool answer?' });
   } finally {
-    await settleDisks(monitor, spec.volumePath);
+    await recoverDisks(monitor, spec.volumePath);
   }
 }
 
@@ -156,7 +156,7 @@ async function addOtherNode(
 }
 
 /** Switches the VM to the disks in this volume. Does nothing unless this or an earlier daemon has copied them. */
-export async function settleDisks(monitor: QmpClient, volumePath: string): Promise<void> {
+export async function recoverDisks(monitor: QmpClient, volumePath: string): Promise<void> {
   for (const { device, ready } of await blockJobs(monitor, PREFIX)) {
     const goesThere = ready && device.startsWith(jobOf(volumePath, ''));
     await (goesThere ? monitor.run('block-job-complete', { device }) : monitor.run('block-job-cancel', { device, force: true }));

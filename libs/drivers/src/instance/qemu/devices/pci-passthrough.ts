@@ -7,7 +7,7 @@ import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/files/if-present.js';
 import { findGpuCards, longAddress } from '../../../host/devices/gpu-cards.js';
 import { type PciFunction, PciFunctions, type PciKernel } from '../../../host/devices/pci-functions.js';
-import { readNote, writeNote } from '../../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../../host/files/record-file.js';
 import { NOBODY } from '../../../host/programs/process.js';
 import { PCI_DEVICES } from '../../../host/resources/pci.js';
 import { pciAddress, SysTree } from '../../../host/resources/sys-tree.js';
@@ -86,7 +86,7 @@ export class PciPassthrough {
         await ifPresent(chown(await this.groupFile(one.address), 0, 0));
       }
     }
-    await this.note(taken.filter((one) => !isOver(one)));
+    await this.record(taken.filter((one) => !isOver(one)));
   }
 
   private async takeOne(spec: PciSpec): Promise<PassedFunction[]> {
@@ -100,7 +100,7 @@ export class PciPassthrough {
       await this.requireFree(address);
       const found = await this.functions.describe(address);
       const settings = virtualFunction && (await this.cards.settings(virtualFunction.parent, parent));
-      await this.note([...(await this.taken()), { device, ...found, settings }]);
+      await this.record([...(await this.taken()), { device, ...found, settings }]);
       // The card speaks for the function only while the host has it.
       if (virtualFunction !== undefined) await this.cards.prepare(parent, virtualFunction, hwaddr);
       await this.functions.take(found);
@@ -147,7 +147,7 @@ export class PciPassthrough {
     const address = offers.find(({ mdev }) => (mdev?.[profile]?.available ?? 0) > 0)?.pci_address;
     if (address === undefined) throw invalid(`No more parts of the card are free for mdev profile "${profile}"`);
     const part = randomUUID();
-    await this.note([...(await this.taken()), { device, address, driver: '', part }]);
+    await this.record([...(await this.taken()), { device, address, driver: '', part }]);
     await this.functions.createPart(address, profile, part);
     return { device, index: 0, source: { part }, isVga: false };
   }
@@ -169,15 +169,15 @@ export class PciPassthrough {
     return takenBy(join(this.runDir, this.key, FILE));
   }
 
-  private async note(taken: readonly Taken[]): Promise<void> {
+  private async record(taken: readonly Taken[]): Promise<void> {
     const file = join(this.runDir, this.key, FILE);
     if (taken.length === 0) await rm(file, { force: true });
-    else await writeNote(file, taken);
+    else await writeRecord(file, taken);
   }
 }
 
 async function takenBy(file: string): Promise<Taken[]> {
-  return (await readNote<Taken[]>(file)) ?? [];
+  return (await readRecord<Taken[]>(file)) ?? [];
 }
 
 const noCard = (): Error => invalid('No graphics card of the host matches: see "incus info --resources"');

@@ -17,7 +17,7 @@ async function keysAfterMove(): Promise<string> {
   return readFileSync(join(volumePath, 'tpm.tpm/keys'), 'utf8');
 }
 
-test('the keys of a TPM survive a move that fails, and one that is settled twice', async () => {
+test('the keys of a TPM survive a move that fails, and one that is recovered twice', async () => {
   write('tpm.tpm', 'own');
   expect(await keysAfterMove()).toBe('own');
   write('tpm.tpm.arriving', 'arrived');

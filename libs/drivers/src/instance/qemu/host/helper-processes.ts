@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../../host/kernel/detached.js';
-import { readNote, writeNote } from '../../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../../host/files/record-file.js';
 import { VmConfinement } from './vm-confinement.js';
 
 const READY_WAIT_MS = 10_000;
@@ -20,11 +20,11 @@ export interface Helper {
   readonly command: (socket: string) => readonly [string, ...string[]];
 }
 
-interface NotedHelper extends ProcessIdentity {
+interface RecordedHelper extends ProcessIdentity {
   readonly device: string;
 }
 
-/** The programs beside one VM's QEMU. They are noted, so that those of a start that failed are found. */
+/** The programs beside one VM's QEMU. They are recorded, so that those of a start that failed are found. */
 export class HelperProcesses {
   /** The VM's run directory, in which they are started. */
   readonly folder: string;
@@ -73,19 +73,19 @@ export class HelperProcesses {
   ): Promise<{ readonly exited: Promise<string> }> {
     const { pid, exited } = await startDetached(argv, log, options);
     const found = inspectProcess(pid);
-    if (found !== undefined) await this.note([...(await this.noted()), { device, pid, startTicks: found.startTicks }]);
+    if (found !== undefined) await this.record([...(await this.recorded()), { device, pid, startTicks: found.startTicks }]);
     return { exited };
   }
 
   /** What is left when QEMU has ended or never came. @param device Default: all. */
   async end(device?: string): Promise<void> {
-    const helpers = await this.noted();
-    const isOver = (helper: NotedHelper): boolean => device === undefined || helper.device === device;
+    const helpers = await this.recorded();
+    const isOver = (helper: RecordedHelper): boolean => device === undefined || helper.device === device;
     for (const helper of helpers.filter(isOver)) {
       signalProcess(helper, 'SIGKILL');
       await rm(join(this.folder, this.socketOf(helper.device)), { force: true });
     }
-    await this.note(helpers.filter((helper) => !isOver(helper) && isRunning(helper)));
+    await this.record(helpers.filter((helper) => !isOver(helper) && isRunning(helper)));
   }
 
   /** Not the same in two directories: QEMU's own virtiofsd keeps a lock for each name, whatever directory the socket is in. */
@@ -93,12 +93,12 @@ export class HelperProcesses {
     return `fs-${createHash('sha256').update(`${this.folder}/${device}`).digest('hex').slice(0, 16)}`;
   }
 
-  private async noted(): Promise<readonly NotedHelper[]> {
-    return (await readNote<NotedHelper[]>(this.file)) ?? [];
+  private async recorded(): Promise<readonly RecordedHelper[]> {
+    return (await readRecord<RecordedHelper[]>(this.file)) ?? [];
   }
 
-  private async note(helpers: readonly NotedHelper[]): Promise<void> {
+  private async record(helpers: readonly RecordedHelper[]): Promise<void> {
     if (helpers.length === 0) await rm(this.file, { force: true });
-    else await writeNote(this.file, helpers);
+    else await writeRecord(this.file, helpers);
   }
 }

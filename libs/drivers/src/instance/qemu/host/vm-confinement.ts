@@ -12,7 +12,7 @@ import {
 } from '../../../host/kernel/apparmor.js';
 import { findProgram } from '../../../host/programs/find-program.js';
 import { ifPresent } from '../../../host/files/if-present.js';
-import { readNote, writeNote } from '../../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../../host/files/record-file.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import type { ShareSpec } from '../../spec/mount.js';
 import { fileRule, pathsInRawKeys, qemuRules, tpmRules, treeRule } from './apparmor-rules.js';
@@ -51,11 +51,11 @@ export async function lackOfConfinement(program: string): Promise<ApparmorLack |
 
 /** The AppArmor profiles of one VM. They are loaded while it runs; without AppArmor every method does nothing. */
 export class VmConfinement {
-  private readonly note: string;
+  private readonly recordFile: string;
 
   /** @param folder The VM's run directory. */
   constructor(private readonly folder: string) {
-    this.note = join(folder, 'apparmor.json');
+    this.recordFile = join(folder, 'apparmor.json');
   }
 
   /** Loads QEMU's profile. @returns The command that starts QEMU under it, in the same process. */
@@ -86,7 +86,8 @@ export class VmConfinement {
     const program = (await lackOfOwnProfiles()) === undefined ? await findProgram(argv[0]) : undefined;
     if (program === undefined) return withoutProfile(argv);
     const rules = tpmRules(await realpath(program), await realpath(dirname(state)), await realpath(this.folder));
-    if ((await readNote(this.note)) === undefined) await writeNote(this.note, { rules: [], text: '' } satisfies LoadedProfile);
+    if ((await readRecord(this.recordFile)) === undefined)
+      await writeRecord(this.recordFile, { rules: [], text: '' } satisfies LoadedProfile);
     await loadProfile(profileText(this.nameOf('swtpm'), rules));
     return this.under('swtpm', argv);
   }
@@ -96,13 +97,13 @@ export class VmConfinement {
    * the kernel checks open files against the new profile, and the change may still fail.
    */
   async follow(spec: VmSpec): Promise<void> {
-    const loaded = await readNote<LoadedProfile>(this.note);
+    const loaded = await readRecord<LoadedProfile>(this.recordFile);
     if (loaded !== undefined && loaded.text !== '') await this.load([...loaded.rules, ...(await diskRules(spec))], spec, loaded.text);
   }
 
   /** After QEMU and swtpm have ended. */
   async unload(): Promise<void> {
-    if ((await readNote(this.note)) === undefined) return;
+    if ((await readRecord(this.recordFile)) === undefined) return;
     for (const program of ['qemu', 'swtpm']) await unloadProfile(this.nameOf(program));
   }
 
@@ -110,10 +111,10 @@ export class VmConfinement {
     const rules = [...new Set(all)];
     const text = profileText(this.nameOf('qemu'), [...rules, ...rawRules(config)]);
     if (text === loadedText) return;
-    // A first profile is noted before it is loaded, so that it is unloaded even if the daemon dies in between.
-    if (loadedText === undefined) await writeNote(this.note, { rules, text } satisfies LoadedProfile);
+    // A first profile is recorded before it is loaded, so that it is unloaded even if the daemon dies in between.
+    if (loadedText === undefined) await writeRecord(this.recordFile, { rules, text } satisfies LoadedProfile);
     await loadProfile(text);
-    if (loadedText !== undefined) await writeNote(this.note, { rules, text } satisfies LoadedProfile);
+    if (loadedText !== undefined) await writeRecord(this.recordFile, { rules, text } satisfies LoadedProfile);
   }
 
   private under(program: string, argv: Argv): Argv {

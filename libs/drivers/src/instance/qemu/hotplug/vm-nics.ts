@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Undo } from '@incus/base/undo.js';
-import { readNote, writeNote } from '../../../host/files/note-file.js';
+import { readRecord, writeRecord } from '../../../host/files/record-file.js';
 import { nicChanges } from '../../spec/device-changes.js';
 import type { VmNicSpec } from '../../spec/nic.js';
 import { adjustHostSide } from '../../nics/host-interface.js';
@@ -54,9 +54,9 @@ export class VmNics {
   /** For a start. @returns Also the open files that QEMU is to get, which the caller closes. */
   async make(all: readonly VmNicSpec[], { isInKernel, firstDescriptor, queuesOf, isArriving }: StartOptions): Promise<MadeNics> {
     const nics = all.filter(hasTap);
-    await this.removeNoted();
+    await this.removeRecorded();
     await requireFreeHostNames(nics);
-    await this.note(nics);
+    await this.record(nics);
     await this.hostSide.prepare(nics);
     const [ready, descriptors]: [ReadyNic[], number[]] = [[], []];
     const give = (file: number): string => String(firstDescriptor + descriptors.push(file) - 1);
@@ -69,7 +69,7 @@ export class VmNics {
       ready.push({ spec, tap, queues, isInKernel });
     }
     if (isArriving)
-      await writeNote(
+      await writeRecord(
         this.unbound,
         nics.map(({ hostName, ovnPort }) => ({ hostName, ovnPort })),
       );
@@ -78,7 +78,7 @@ export class VmNics {
 
   /** Call when the guest runs on this member. Safe to repeat, and without a migration. */
   async arrive(): Promise<void> {
-    for (const port of (await readNote<HostPort[]>(this.unbound)) ?? []) await bindPort(port);
+    for (const port of (await readRecord<HostPort[]>(this.unbound)) ?? []) await bindPort(port);
     await rm(this.unbound, { force: true });
   }
 
@@ -87,8 +87,8 @@ export class VmNics {
     const [before, after] = [had.filter(hasTap), wanted.filter(hasTap)];
     const { removed, added, adjusted } = nicChanges(before, after);
     await requireFreeHostNames(after, before);
-    await this.note([...before, ...after]);
-    await this.hostSide.note([...before, ...after]);
+    await this.record([...before, ...after]);
+    await this.hostSide.record([...before, ...after]);
     for (const nic of removed) {
       undo.add(`attach ${nic.device} again`, () => this.plug(nic, live));
       await this.unplug(nic, live);
@@ -101,20 +101,20 @@ export class VmNics {
       undo.add(`change ${nic.device} back`, () => this.adjust(nic, old, live));
       await this.adjust(old, nic, live);
     }
-    await this.note(after);
+    await this.record(after);
   }
 
   /** Safe to repeat, and where there was nothing. */
   async clear(): Promise<void> {
-    await this.removeNoted();
+    await this.removeRecorded();
     await rm(this.unbound, { force: true });
     await this.limits.end();
     await this.hostSide.clear();
   }
 
   /** Also deletes the record: other NICs may get these names later. */
-  private async removeNoted(): Promise<void> {
-    await removeTaps((await readNote<string[]>(this.file)) ?? []);
+  private async removeRecorded(): Promise<void> {
+    await removeTaps((await readRecord<string[]>(this.file)) ?? []);
     await rm(this.file, { force: true });
   }
 
@@ -155,8 +155,8 @@ export class VmNics {
     return isMultiQueue ? Math.max(listed, await live.queuesFor(nic), 2) : 1;
   }
 
-  private async note(nics: readonly VmNicSpec[]): Promise<void> {
-    await writeNote(
+  private async record(nics: readonly VmNicSpec[]): Promise<void> {
+    await writeRecord(
       this.file,
       nics.map((nic) => this.nameOf(nic)),
     );

@@ -31,7 +31,7 @@ import { type CommandLine } from '../command-line/qemu-config.js';
 import { OperatorStages } from '../command-line/raw-commands.js';
 import { receiveMemory, type StateFile } from '../migration/saved-state.js';
 import { serveConfig, serveDirectories } from '../devices/shared-directories.js';
-import { checkSavedSettings, noteSettings } from '../process/start-settings.js';
+import { checkSavedSettings, recordSettings } from '../process/start-settings.js';
 
 import type { QemuRuntime } from './qemu-runtime.js';
 
@@ -50,7 +50,7 @@ export async function launch(
   try {
     await prepareDirectories(runtime.paths, spec);
     const { folder } = filesOf(runtime.paths, spec.key);
-    await noteSettings(folder, spec);
+    await recordSettings(folder, spec);
     if (accept !== undefined) {
       await runtime.markMoving(spec);
       await invalidateChanges(runtime.changes, spec.disks);

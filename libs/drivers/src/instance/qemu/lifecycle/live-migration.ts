@@ -10,7 +10,7 @@ import { endVm } from '../process/vm-end.js';
 import { memoryOf, presentMemory } from '../hardware/vm-memory.js';
 import { filesOf } from '../process/vm-start.js';
 import { keepArrivedTpm } from '../devices/vm-tpm.js';
-import { copyDisks, followNvram, settleDisks } from '../block/disk-switch.js';
+import { copyDisks, followNvram, recoverDisks } from '../block/disk-switch.js';
 import { missesWritesToModules } from '../command-line/qemu-config.js';
 import { cancelTransfer } from '../migration/saved-state.js';
 import { refusePendingChanges } from '../process/start-settings.js';
@@ -84,7 +84,7 @@ export async function resumeLocally(runtime: QemuRuntime, spec: VmSpec, order?: 
     if (!(await runtime.isMoving(spec))) return { pid: vm.process.pid };
     await cancelTransfer(vm.monitor);
     await endMirrors(vm.monitor);
-    await settleDisks(vm.monitor, spec.volumePath);
+    await recoverDisks(vm.monitor, spec.volumePath);
   }
   await vm.monitor.run('cont');
   await vm.lostDisks.catchUp();

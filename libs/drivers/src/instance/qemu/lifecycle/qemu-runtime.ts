@@ -12,7 +12,7 @@ import { KnownVms } from '../process/known-vms.js';
 import { HelperProcesses } from '../host/helper-processes.js';
 import { VmNics } from '../hotplug/vm-nics.js';
 import { unlessHung } from '../monitor/qmp-client.js';
-import { noteEnding, saveChanges } from '../nbd/change-handover.js';
+import { recordEnding, saveChanges } from '../nbd/change-handover.js';
 import type { RunningVm } from '../process/running-vm.js';
 import { filesOf, type QemuPaths } from '../process/vm-start.js';
 import { PciPassthrough } from '../devices/pci-passthrough.js';
@@ -102,7 +102,7 @@ export class QemuRuntime {
 
   private async pauseAndSaveChanges(vm: RunningVm): Promise<void> {
     try {
-      noteEnding(filesOf(this.paths, vm.key).folder);
+      recordEnding(filesOf(this.paths, vm.key).folder);
       await unlessHung(vm.monitor.run('stop'), SAVE_WAIT_MS);
       await this.saveChanges(vm);
     } catch (error) {

@@ -9,7 +9,7 @@ import { cancelTransfer } from '../migration/saved-state.js';
 
 import type { QemuRuntime } from './qemu-runtime.js';
 
-/** Finds a VM that an earlier daemon started, and settles what that daemon left unfinished. */
+/** Finds a VM that an earlier daemon started, and recovers what that daemon left unfinished. */
 export async function recoverVm(runtime: QemuRuntime, ref: InstanceRef): Promise<InstanceHandle | undefined> {
   const vm = await runtime.vms.findAgain(ref);
   if (vm === undefined) return undefined;

@@ -21,7 +21,7 @@ export const isHeld = (folder: string): boolean => existsSync(join(folder, HELD)
 /** Whether an earlier daemon has paused the guest in order to end its QEMU. */
 export const wasEnding = (folder: string): boolean => isHeld(folder) && readFileSync(join(folder, HELD), 'utf8') === ENDING;
 
-export const noteEnding = (folder: string): void => writeFileSync(join(folder, HELD), ENDING);
+export const recordEnding = (folder: string): void => writeFileSync(join(folder, HELD), ENDING);
 
 /** Keeps QEMU, and with it the bitmaps, after the guest powers off. */
 export async function holdQemu(monitor: QmpClient, folder: string, { config }: VmSpec): Promise<void> {

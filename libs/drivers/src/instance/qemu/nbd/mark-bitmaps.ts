@@ -1,7 +1,7 @@
 /** The dirty bitmaps behind the marks of `ChangeRecords`. */
 import { messageOf } from '@incus/base/fault.js';
 import { blockBytesFor } from '../../../disk/changes/block-set.js';
-import type { ByteRange } from '../../../disk/disk-moment.js';
+import type { ByteRange } from '../../../disk/disk-view.js';
 import { NbdClient } from '../../../disk/nbd/nbd-client.js';
 import type { NbdServer } from '../../capabilities/nbd.js';
 import { type BlockNode, OWN_BITMAP_PREFIX } from '../monitor/block-nodes.js';

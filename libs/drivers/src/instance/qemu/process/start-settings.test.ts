@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import type { DiskSpec } from '../../spec/disk.js';
-import { checkSavedSettings, noteSettings, refusePendingChanges, settingsOf } from './start-settings.js';
+import { checkSavedSettings, recordSettings, refusePendingChanges, settingsOf } from './start-settings.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'incus-ts-settings-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -25,7 +25,7 @@ test.each([
   ['the TPM', { tpms: ['tpm'] }],
   ['io.bus or readonly of the root disk', { disks: [{ ...root, bus: 'virtio-blk' as const }] }],
 ])('memory is neither saved nor loaded after a change of %s', async (name, change) => {
-  await noteSettings(folder, started);
+  await recordSettings(folder, started);
   await expect(refusePendingChanges(folder, { ...started, ...change })).rejects.toThrow(`started: ${name}. Restart the instance`);
   expect(() => checkSavedSettings(settingsOf(started), { ...started, ...change })).toThrow(`saved: ${name}. Undo the change`);
 });
@@ -33,7 +33,7 @@ test.each([
 test('limits, caches and a default that is spelled out are no obstacle', async () => {
   const config = { 'limits.cpu': '2', 'security.secureboot': 'true', 'security.iommu': 'false' };
   const changed = { config, tpms: [], disks: [{ ...root, cache: 'unsafe' as const }] };
-  await noteSettings(folder, started);
+  await recordSettings(folder, started);
   await expect(refusePendingChanges(folder, changed)).resolves.toBeUndefined();
   expect(checkSavedSettings(settingsOf(started), changed)).toEqual(['limits.cpu']);
 });

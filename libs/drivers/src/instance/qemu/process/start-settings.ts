@@ -43,17 +43,17 @@ const changedSince = (earlier: StartSettings, spec: Spec): string[] =>
 
 const withoutLimits = (names: readonly string[]): string => names.filter((name) => !LIMITS.includes(name)).join(', ');
 
-export async function noteSettings(folder: string, spec: Spec): Promise<void> {
+export async function recordSettings(folder: string, spec: Spec): Promise<void> {
   await writeFile(join(folder, FILE), JSON.stringify(settingsOf(spec)), { mode: 0o600 });
 }
 
 /** Before the memory of a running VM is saved or sent. @throws Fault `invalid`: a change waits for its next start */
 export async function refusePendingChanges(folder: string, spec: Spec): Promise<void> {
-  const noted = await readFile(join(folder, FILE), 'utf8').catch((error: NodeJS.ErrnoException) => {
+  const recorded = await readFile(join(folder, FILE), 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
     return '{}';
   });
-  const changed = withoutLimits(changedSince(StartSettingsSchema.parse(JSON.parse(noted)), spec));
+  const changed = withoutLimits(changedSince(StartSettingsSchema.parse(JSON.parse(recorded)), spec));
   if (changed !== '') throw invalid(`Changed since the instance started: ${changed}. Restart the instance first, or undo the change`);
 }
 

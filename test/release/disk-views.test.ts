@@ -8,7 +8,7 @@ import { SOCKETS } from '@incus/drivers/instance/qemu/command-line/qemu-config.j
 import { QmpClient } from '@incus/drivers/instance/qemu/monitor/qmp-client.js';
 import { DaemonSlice } from '../fixtures/daemon-slice.js';
 import { machineFiles, machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
-import { MomentReader } from '../fixtures/moment-reader.js';
+import { DiskViewReader } from '../fixtures/disk-view-reader.js';
 import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
@@ -24,7 +24,7 @@ const KNOWN = expect.any(Number);
 describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('the changed blocks of a VM', () => {
   let dir: string;
   let slice: DaemonSlice;
-  const reader = new MomentReader(() => slice, ['virtual-machine/v1', 'custom/data']);
+  const reader = new DiskViewReader(() => slice, ['virtual-machine/v1', 'custom/data']);
   const files = (): string[] =>
     ['virtual-machines/v1', 'custom/default_data'].map((name) => join(dir, 'storage-pools/pool', name, 'root.img'));
   const soon = (condition: () => boolean | Promise<boolean>, what: string): Promise<void> => until(condition, 180_000, what, SLOW_POLL_MS);
@@ -63,7 +63,7 @@ describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('the changed bl
   }
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), 'incus-ts-moments-'));
+    dir = mkdtempSync(join(tmpdir(), 'incus-ts-disk-views-'));
     chmodSync(dir, 0o711);
     await startDaemon();
     await slice.addPool();
@@ -93,7 +93,7 @@ describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('the changed bl
     expect(await update()).toEqual([KNOWN, 0]);
   });
 
-  test('a moment does not see later writes or discards, which the next one lists even after a failure', async () => {
+  test('a view does not see later writes or discards, which the next one lists even after a failure', async () => {
     await qemuIo('write -P 1 1M 1M');
     const failed = reader.read(async ([, data]) => {
       await qemuIo('discard 1M 1M');

@@ -2,12 +2,12 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
-import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { clock } from '../../clock.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../../instances/spec/spec-builder.js';
 import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
-import { DiskMoments } from '../../storage/core/disk-moments.port.js';
+import { DiskViews } from '../../storage/core/disk-views.port.js';
 import type { ReplicaLink } from '../core/replica-link.js';
 import type { VolumeUpdate } from './volume-update.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
@@ -23,25 +23,25 @@ export const isPauseTooLong = (error: unknown): boolean => messageOf(error) === 
 /** Who follows the changed blocks of a disk for one member. */
 export const readerFor = (nodeId: number): string => `replica-${nodeId}`;
 
-export interface MomentOrder {
+export interface DiskViewOrder {
   readonly plan: ReplicationPlan;
   /** In the order of the plan's volumes. */
   readonly updates: readonly VolumeUpdate[];
   readonly link: ReplicaLink;
   readonly mark: string;
-  /** Called at the moment. @throws Fault when the instance no longer has these volumes */
+  /** Called at the instant. @throws Fault when the instance no longer has these volumes */
   readonly confirm: () => void;
 }
 
 /** Sends all volumes of an instance as they are at one instant. */
 @Injectable()
-export class GuestMoments {
+export class GuestViews {
   constructor(
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(VolumeLocks) private readonly volumeLocks: VolumeLocks,
-    @DiskMoments private readonly disks: DiskMoments,
+    @DiskViews private readonly disks: DiskViews,
   ) {}
 
   isRunning({ id }: InstanceRecord): boolean {
@@ -49,27 +49,27 @@ export class GuestMoments {
   }
 
   /** @returns The instant. */
-  async send(order: MomentOrder): Promise<string> {
+  async send(order: DiskViewOrder): Promise<string> {
     const { plan, updates, link, mark } = order;
     const { instance } = plan;
     let takenAt = '';
-    const atMoment = async (): Promise<void> => {
+    const atInstant = async (): Promise<void> => {
       order.confirm();
       takenAt = new Date().toISOString();
       const all = async (): Promise<void> => {
-        for (const update of updates) await update.atMoment();
+        for (const update of updates) await update.atInstant();
       };
       await (this.isRunning(instance) ? link.hurried(PAUSE_MS_MAX, TOO_LONG, all) : all());
     };
     const ofDisks = plan.volumes.flatMap((volume, index) =>
       updates[index]?.trees.hasDisk === true ? [{ volume, update: updates[index] }] : [],
     );
-    const after = async (moments: readonly DiskMoment[]): Promise<void> => {
-      for (const update of updates) await update.after(moments[ofDisks.findIndex((one) => one.update === update)]);
+    const after = async (views: readonly DiskView[]): Promise<void> => {
+      for (const update of updates) await update.after(views[ofDisks.findIndex((one) => one.update === update)]);
     };
     if (ofDisks.length === 0) {
       // The wait for the instance is limited, so a change that takes the two locks in the other order cannot deadlock with this.
-      await this.withVolumeLocks(order, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atMoment)));
+      await this.withVolumeLocks(order, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atInstant)));
       await after([]);
       return takenAt;
     }
@@ -81,7 +81,7 @@ export class GuestMoments {
     }));
     // The disks need no pause, but the volumes of files that a VM has mounted do.
     const hasFiles = ofDisks.length < updates.length;
-    const besideDisks = hasFiles ? () => this.withVolumeLocks(order, () => this.frozen(order, atMoment)) : atMoment;
+    const besideDisks = hasFiles ? () => this.withVolumeLocks(order, () => this.frozen(order, atInstant)) : atInstant;
     const late = new AbortController();
     const timer = clock.after(DISKS_WAIT_MS, () =>
       late.abort(conflict('The disks of the instance are busy with a backup or another operation')),
@@ -91,7 +91,7 @@ export class GuestMoments {
       return besideDisks();
     };
     try {
-      await this.disks.read({ disks, quiesce: false, signal: AbortSignal.any([link.signal, late.signal]), atMoment: opened }, after);
+      await this.disks.read({ disks, quiesce: false, signal: AbortSignal.any([link.signal, late.signal]), atInstant: opened }, after);
     } finally {
       clearTimeout(timer);
     }
@@ -99,13 +99,13 @@ export class GuestMoments {
   }
 
   /** Keeps a restore away from the custom volumes of files. */
-  private withVolumeLocks({ plan: { volumes }, link }: MomentOrder, work: () => Promise<void>): Promise<void> {
+  private withVolumeLocks({ plan: { volumes }, link }: DiskViewOrder, work: () => Promise<void>): Promise<void> {
     const ofFiles = volumes.filter(({ type, contentType }) => type === 'custom' && contentType === 'filesystem');
     return this.volumeLocks.runAll(ofFiles, work, { signal: link.signal, timeoutMs: LOCK_TIMEOUT_MS });
   }
 
   /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */
-  private async frozen({ plan: { instance }, updates }: MomentOrder, work: () => Promise<void>): Promise<void> {
+  private async frozen({ plan: { instance }, updates }: DiskViewOrder, work: () => Promise<void>): Promise<void> {
     const [only] = updates.length === 1 ? updates : [];
     const isAtomic = only?.isCloned === true && (await only.trees.driver.snapshots.areAtomic(only.trees.pool));
     if (isAtomic || !this.isRunning(instance) || this.runtime.isFrozen(instance.id)) return work();

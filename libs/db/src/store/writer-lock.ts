@@ -2,7 +2,7 @@
  * One thing at a time on the writing connection. Applying goes before work that waits: what members agreed on is what
  * work should see, and what its certification will be held against.
  */
-export class Turns {
+export class WriterLock {
   private readonly urgent: (() => void)[] = [];
   private readonly ordinary: (() => void)[] = [];
   private isTaken = false;

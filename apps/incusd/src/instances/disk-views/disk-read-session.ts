@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { Fault, invalid } from '@incus/base/fault.js';
-import type { ByteRange, DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { ByteRange, DiskView } from '@incus/drivers/disk/disk-view.js';
 import type { DiskReader, NbdLock } from '../../changes/nbd-lock.js';
 
 const READ_BYTES_MAX = 32 * 1024 ** 2;
 
-/** What one request for moments holds. An interruption frees all of it, even if the reader is stuck. */
-export class Reading implements DiskReader {
+/** What one request for views holds. An interruption frees all of it, even if the reader is stuck. */
+export class DiskReadSession implements DiskReader {
   private readonly ending = new AbortController();
   readonly signal: AbortSignal = this.ending.signal;
   private readonly locks: NbdLock[] = [];
@@ -39,18 +39,18 @@ export class Reading implements DiskReader {
   }
 
   /** Resolves when everything is free. */
-  end(reason: Fault = new Fault('internal', 'The disk was read after its moment had ended')): Promise<void> {
+  end(reason: Fault = new Fault('internal', 'The disk was read after its view had ended')): Promise<void> {
     this.interrupt(reason);
     return this.freed;
   }
 
-  /** Resolves when the reading has ended or was interrupted, and everything is free. */
+  /** Resolves when the session has ended or was interrupted, and everything is free. */
   async untilFree(): Promise<void> {
     if (!this.signal.aborted) await once(this.signal, 'abort');
     await this.freed;
   }
 
-  /** Rejects as soon as the reading is interrupted, and never returns a result from after that. */
+  /** Rejects as soon as the session is interrupted, and never returns a result from after that. */
   unlessInterrupted<T>(work: () => Promise<T>): Promise<T> {
     const { signal } = this;
     return new Promise((resolve, reject) => {
@@ -63,18 +63,18 @@ export class Reading implements DiskReader {
     });
   }
 
-  /** After an interruption the disk may change, so the moment must not deliver anything more. */
-  guard(moment: DiskMoment): DiskMoment {
-    const { bytes, changed } = moment;
+  /** After an interruption the disk may change, so the view must not deliver anything more. */
+  guard(view: DiskView): DiskView {
+    const { bytes, changed } = view;
     return {
       bytes,
       changed: changed === undefined ? undefined : () => this.guarded(changed()),
-      data: () => this.guarded(moment.data()),
+      data: () => this.guarded(view.data()),
       read: async (at, length, into) => {
         const isValid = [at, length].every((value) => Number.isSafeInteger(value) && value >= 0);
         if (!isValid || length > Math.min(READ_BYTES_MAX, into?.length ?? length) || at + length > bytes)
           throw invalid(`Cannot read ${length} bytes at offset ${at} from a disk of ${bytes} bytes`);
-        return this.unlessInterrupted(() => moment.read(at, length, into));
+        return this.unlessInterrupted(() => view.read(at, length, into));
       },
     };
   }

@@ -9,7 +9,7 @@ import type { MarkOrder } from '@incus/drivers/disk/changes/change-records.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
-import type { MomentsRequest } from '../../storage/core/disk-moments.port.js';
+import type { DiskViewsRequest } from '../../storage/core/disk-views.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { BlockVolumes } from '../nbd/block-volumes.js';
 
@@ -23,7 +23,7 @@ export interface PlannedDisk {
   readonly device: string | undefined;
 }
 
-export interface MomentPlan {
+export interface ViewPlan {
   /** The VM whose disks these are. Undefined for a custom volume that no single running VM uses. */
   readonly instance: InstanceRecord | undefined;
   readonly disks: readonly PlannedDisk[];
@@ -33,7 +33,7 @@ export const recordKey = ({ id }: Pick<StorageVolumeRecord, 'id'>): string => `$
 
 /** Finds out which VMs use the disks of a request at present. */
 @Injectable()
-export class MomentPlanner {
+export class ViewPlanner {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(BlockVolumes) private readonly volumes: BlockVolumes,
@@ -43,7 +43,7 @@ export class MomentPlanner {
   ) {}
 
   /** @throws Fault `not-found`, `invalid`; `conflict` for disks on a different member */
-  plan(request: Pick<MomentsRequest, 'disks'>): MomentPlan {
+  plan(request: Pick<DiskViewsRequest, 'disks'>): ViewPlan {
     const disks = request.disks.map(({ volume: { id, name }, reader, mark, since }) => {
       const volume = this.store.readNow((view) => findVolumeById(view, id));
       if (volume === undefined) throw notFound(`Volume ${quote(name)} not found`);

@@ -1,5 +1,5 @@
 import type { MarkOrder } from '../../disk/changes/change-records.js';
-import type { DiskMoment } from '../../disk/disk-moment.js';
+import type { DiskView } from '../../disk/disk-view.js';
 import type { InstanceDriver, InstanceRef } from '../driver.js';
 import type { InstanceSpec } from '../spec/instance-spec.js';
 
@@ -11,23 +11,24 @@ export interface WantedDisk {
   readonly order: MarkOrder | undefined;
 }
 
-export interface OpenMoments {
+export interface OpenDiskViews {
   /** In the order of the disks. */
-  readonly moments: readonly DiskMoment[];
+  readonly views: readonly DiskView[];
   close(): Promise<void>;
 }
 
 /** Reads the disks of a running VM as they were at one instant. */
-export interface MomentAccess<Spec extends InstanceSpec = InstanceSpec> {
+export interface DiskViewAccess<Spec extends InstanceSpec = InstanceSpec> {
   /**
    * Uses the VM's one NBD server: see `NbdAccess.serveSnapshot`.
    * @returns Undefined if these disks cannot be exported.
    */
-  open(spec: Spec, disks: readonly WantedDisk[]): Promise<OpenMoments | undefined>;
+  open(spec: Spec, disks: readonly WantedDisk[]): Promise<OpenDiskViews | undefined>;
   /** Removes the bitmaps of marks, where the VM has them. */
   removeBitmaps(ref: InstanceRef, bitmaps: readonly string[]): Promise<void>;
   /** Has the guest write its caches to its disks, if it has an agent. Takes a few seconds at most. @throws Fault if that fails */
   flushGuest(spec: Spec): Promise<void>;
 }
 
-export const hasMoments = (driver: InstanceDriver): driver is InstanceDriver & { readonly moments: MomentAccess } => 'moments' in driver;
+export const hasDiskViews = (driver: InstanceDriver): driver is InstanceDriver & { readonly diskViews: DiskViewAccess } =>
+  'diskViews' in driver;

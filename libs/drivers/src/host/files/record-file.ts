@@ -1,15 +1,15 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 
-/** Notes of what a driver has changed on the host, by which a later daemon undoes it. They need not survive a reboot: the changes do not. */
+/** Records of what a driver has changed on the host, by which a later daemon undoes it. They need not survive a reboot: the changes do not. */
 
-/** A crash or a full disk leaves the note that was there before. */
-export async function writeNote(path: string, note: object): Promise<void> {
-  await writeFile(`${path}.new`, JSON.stringify(note), { mode: 0o600 });
+/** A crash or a full disk leaves the record that was there before. */
+export async function writeRecord(path: string, record: object): Promise<void> {
+  await writeFile(`${path}.new`, JSON.stringify(record), { mode: 0o600 });
   await rename(`${path}.new`, path);
 }
 
 /** @returns Undefined where there is none. */
-export async function readNote<T>(path: string): Promise<T | undefined> {
+export async function readRecord<T>(path: string): Promise<T | undefined> {
   const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return '';
     throw error;

@@ -8,13 +8,13 @@ const OPENING_MS = 60_000;
 const ROUND_MS = 10_000;
 
 /** The custom disks of other members that are active here. Their holders cannot change them, so each goes back when no VM has it open. */
-export class DiskLoans {
+export class RetainedDisks {
   /** By device. */
-  private readonly loans = new Map<string, { readonly volume: VolumeRef; readonly sinceMs: number }>();
+  private readonly retained = new Map<string, { readonly volume: VolumeRef; readonly sinceMs: number }>();
   private timer: NodeJS.Timeout | undefined;
   private round: Promise<void> | undefined;
 
-  /** @param giveBack Asks {@link isIdle} in the volume's turn. */
+  /** @param giveBack Asks {@link isIdle} while holding the volume's lock. */
   constructor(
     private readonly pool: PoolSpec,
     private readonly giveBack: (volume: VolumeRef) => Promise<void>,
@@ -22,17 +22,17 @@ export class DiskLoans {
   ) {}
 
   add(volume: VolumeRef): void {
-    this.loans.set(this.deviceOf(volume), { volume, sinceMs: performance.now() });
+    this.retained.set(this.deviceOf(volume), { volume, sinceMs: performance.now() });
     this.timer ??= setInterval(() => void (this.round ??= this.sweep().finally(() => (this.round = undefined))), ROUND_MS).unref();
   }
 
   delete(volume: VolumeRef): void {
-    this.loans.delete(this.deviceOf(volume));
+    this.retained.delete(this.deviceOf(volume));
   }
 
   async isIdle(volume: VolumeRef): Promise<boolean> {
-    const loan = this.loans.get(this.deviceOf(volume));
-    return loan !== undefined && performance.now() - loan.sinceMs >= OPENING_MS && !(await this.isOpen(volume));
+    const mapping = this.retained.get(this.deviceOf(volume));
+    return mapping !== undefined && performance.now() - mapping.sinceMs >= OPENING_MS && !(await this.isOpen(volume));
   }
 
   /** Whether a program on this host has the volume's disk open. */
@@ -47,7 +47,7 @@ export class DiskLoans {
   }
 
   private async sweep(): Promise<void> {
-    for (const { volume } of [...this.loans.values()])
+    for (const { volume } of [...this.retained.values()])
       await reporting(this.onProblem, `Failed to release volume "${volume.diskName}"`, () => this.giveBack(volume));
   }
 

@@ -5,7 +5,7 @@ import { dataRanges } from '../host/files/data-ranges.js';
 import { BlockSet } from './changes/block-set.js';
 import type { Mark } from './changes/record-files.js';
 import { bytesOfDisk } from './disk-file.js';
-import type { ByteRange, DiskMoment } from './disk-moment.js';
+import type { ByteRange, DiskView } from './disk-view.js';
 
 /** Holes are found by blocking calls, so other work gets its turn after this many. */
 const RANGES_AT_ONCE = 256;
@@ -14,7 +14,7 @@ const RANGES_AT_ONCE = 256;
  * Reads a file or block device that nothing writes to.
  * @param since From `ChangeRecords.markAtRest`.
  */
-export async function openFileMoment(path: string, since?: Mark): Promise<DiskMoment & { close(): Promise<void> }> {
+export async function openFileView(path: string, since?: Mark): Promise<DiskView & { close(): Promise<void> }> {
   const bytes = await bytesOfDisk(path);
   const changed = since === undefined ? undefined : await BlockSet.unpack(bytes, since.carried);
   const file = await open(path, 'r');

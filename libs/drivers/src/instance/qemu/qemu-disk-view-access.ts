@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { isProvable } from '../../disk/changes/disk-proof.js';
-import type { MomentAccess } from '../capabilities/disk-moments.js';
+import type { DiskViewAccess } from '../capabilities/disk-views.js';
 import type { ExecRequest } from '../sessions.js';
 import type { VmSpec } from '../spec/instance-spec.js';
 import type { QemuRuntime } from './lifecycle/qemu-runtime.js';
@@ -9,7 +9,7 @@ import { blockNodes } from './monitor/block-nodes.js';
 import { unlessHung } from './monitor/qmp-client.js';
 import { holdQemu } from './nbd/change-handover.js';
 import { ownBitmaps, removeBitmap } from './nbd/mark-bitmaps.js';
-import { openMoments } from './nbd/vm-moments.js';
+import { openDiskViews } from './nbd/vm-disk-views.js';
 import type { RunningVm } from './process/running-vm.js';
 import { filesOf } from './process/vm-start.js';
 
@@ -25,7 +25,7 @@ const SYNC: ExecRequest = {
   terminal: undefined,
 };
 
-export function qemuMomentAccess(runtime: QemuRuntime): MomentAccess<VmSpec> {
+export function qemuDiskViewAccess(runtime: QemuRuntime): DiskViewAccess<VmSpec> {
   /** A guest whose flush hangs gets no second one. */
   const flushing = new WeakSet<RunningVm>();
 
@@ -46,7 +46,7 @@ export function qemuMomentAccess(runtime: QemuRuntime): MomentAccess<VmSpec> {
       await monitor.look('query-status');
       const provable = await Promise.all(disks.map(async ({ path, order }) => order !== undefined && isProvable(path)));
       const held = provable.includes(true) ? holdQemu(monitor, folder, spec) : Promise.resolve();
-      const opening = held.then(() => openMoments(runtime.changes, { monitor, pid: process.pid, folder }, disks));
+      const opening = held.then(() => openDiskViews(runtime.changes, { monitor, pid: process.pid, folder }, disks));
       return unlessHung(opening, OPEN_WAIT_MS).catch((error: unknown) => {
         // QEMU may still complete the export. The caller gets the first error.
         void opening.then((late) => late?.close().catch(runtime.changes.onProblem)).catch(() => undefined);

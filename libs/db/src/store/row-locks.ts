@@ -23,7 +23,7 @@ const GRACE_DOUBLINGS_MAX = 5;
 const TIMES_UNTIL_ALL_WAIT = 3;
 
 /**
- * Who goes next where many change the same rows at the same time. Two changes of one row that do not know of each other cannot
+ * Advisory locks that order the transactions which change the same rows at the same time. Two changes of one row that do not know of each other cannot
  * both be certified, and whoever is nearest to the leader would win every time.
  *
  * 1. Of this member's transactions one at a time proposes to change a row.
@@ -32,7 +32,7 @@ const TIMES_UNTIL_ALL_WAIT = 3;
  * Nothing but speed depends on it: certification decides. So members may disagree for a moment, and when whoever is first does
  * not come, everybody tries at once and a new order follows from that.
  */
-export class RowTurns {
+export class RowLocks {
   /** Own transactions that may propose, and the rows they change. */
   private readonly going = new Map<string, ReadonlySet<string>>();
   /** The same by row. */
@@ -50,7 +50,7 @@ export class RowTurns {
    * @param rows Names of the rows it changes.
    */
   admit(first: string, rows: ReadonlySet<string>): Promise<void> | undefined {
-    // It waited for its turn, and what it changes may be something else now.
+    // It waited for its locks, and what it changes may be something else now.
     const hadRows = this.release(first);
     if (this.mayGo(first, rows)) {
       this.go(first, rows);
@@ -73,7 +73,7 @@ export class RowTurns {
     this.through(first);
   }
 
-  /** One that waits for its turn does so no more. */
+  /** A transaction stops waiting for its locks. */
   withdraw(first: string): void {
     this.waiting = this.waiting.filter((one) => one.first !== first);
     this.leave(first);

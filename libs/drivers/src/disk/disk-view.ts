@@ -4,10 +4,10 @@ export interface ByteRange {
   readonly end: number;
 }
 
-/** A disk as it was at one instant. Ranges ascend and do not overlap. */
-export interface DiskMoment {
+/** A point-in-time view of a disk. Ranges ascend and do not overlap. */
+export interface DiskView {
   readonly bytes: number;
-  /** Every range that may differ from the earlier moment, which had the same size. Undefined: not known for certain. */
+  /** Every range that may differ from the earlier view, which had the same size. Undefined: not known for certain. */
   readonly changed: (() => AsyncIterable<ByteRange>) | undefined;
   /** The ranges that may hold other bytes than zeros. */
   data(): AsyncIterable<ByteRange>;

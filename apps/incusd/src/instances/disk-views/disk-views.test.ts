@@ -1,10 +1,10 @@
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { DiskMoment } from '@incus/drivers/disk/disk-moment.js';
+import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { listRanges, MomentReader } from '../../../../../test/fixtures/moment-reader.js';
+import { listRanges, DiskViewReader } from '../../../../../test/fixtures/disk-view-reader.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
@@ -25,20 +25,20 @@ async function result(...request: Parameters<DaemonSlice['ask']>): Promise<strin
 const power = (name: string, action: string): Promise<string> => result('PUT', `/1.0/instances/${name}/state`, { action, force: true });
 const rootFile = (name: string): string => join(slice.dir, 'storage-pools/pool/virtual-machines', name, 'root.img');
 const driver = (): FakeDriver => slice.get(InstanceRuntime).driver('virtual-machine') as FakeDriver;
-const readFirst = async ([moment]: readonly DiskMoment[]): Promise<unknown> => moment?.read(0, 1);
+const readFirst = async ([view]: readonly DiskView[]): Promise<unknown> => view?.read(0, 1);
 
-async function volume(name: string, config = {}): Promise<MomentReader> {
+async function volume(name: string, config = {}): Promise<DiskViewReader> {
   expect(await result('POST', VOLUMES, { name, content_type: 'block', config: { size: '1MiB', ...config } })).toBe('');
-  return new MomentReader(() => slice, [`custom/${name}`]);
+  return new DiskViewReader(() => slice, [`custom/${name}`]);
 }
 
-async function vm(name: string, ...attached: string[]): Promise<MomentReader> {
+async function vm(name: string, ...attached: string[]): Promise<DiskViewReader> {
   const devices = {
     root: { type: 'disk', path: '/', pool: 'pool', size: '1MiB' },
     ...Object.fromEntries(attached.map((source) => [source, { type: 'disk', pool: 'pool', source }])),
   };
   expect(await result('POST', '/1.0/instances', { name, type: 'virtual-machine', source: { type: 'none' }, devices })).toBe('');
-  return new MomentReader(() => slice, [`virtual-machine/${name}`, ...attached.map((source) => `custom/${source}`)]);
+  return new DiskViewReader(() => slice, [`virtual-machine/${name}`, ...attached.map((source) => `custom/${source}`)]);
 }
 
 describe('disks at rest', () => {
@@ -51,7 +51,7 @@ describe('disks at rest', () => {
     writeFileSync(rootFile('rest'), 'written', { flag: 'r+' });
     expect(await reader.update()).toEqual(['unknown', 0]);
     expect(reader.copies[0]?.equals(readFileSync(rootFile('rest')))).toBe(true);
-    const [ranges] = await reader.read((moments) => Promise.all(moments.map((moment) => listRanges(moment.data()))));
+    const [ranges] = await reader.read((views) => Promise.all(views.map((view) => listRanges(view.data()))));
     expect(ranges?.[0]?.end).toBeLessThan(2 ** 20);
     expect(await result('PUT', '/1.0/instances/rest', { restore: 'before' })).toBe('');
     expect(await reader.update()).toEqual(['unknown', 0]);
@@ -68,12 +68,12 @@ describe('disks at rest', () => {
     await until(() => !existsSync(record), 10_000, 'the record to be removed');
   });
 
-  test('refuse reads outside the disk, and after the moment', async () => {
-    const moments = await (await volume('bounds')).read(async (given) => {
+  test('refuse reads outside the disk, and after the view has ended', async () => {
+    const views = await (await volume('bounds')).read(async (given) => {
       await expect(given[0]?.read(2 ** 20, 1)).rejects.toThrow('Cannot read 1 bytes at offset 1048576');
       return given;
     });
-    await expect(readFirst(moments)).rejects.toThrow('after its moment had ended');
+    await expect(readFirst(views)).rejects.toThrow('after its view had ended');
   });
 
   test('are read from a clone where the pool has one, and the VM may start', async () => {
@@ -83,10 +83,10 @@ describe('disks at rest', () => {
       copyFileSync(rootFile('cloned'), disk);
       return { path: slice.dir, disk, release: async () => rmSync(disk) };
     }) as never);
-    await reader.read(async (moments) => {
+    await reader.read(async (views) => {
       expect(await power('cloned', 'start')).toBe('');
       writeFileSync(rootFile('cloned'), 'written', { flag: 'r+' });
-      expect(await readFirst(moments)).toEqual(Buffer.alloc(1));
+      expect(await readFirst(views)).toEqual(Buffer.alloc(1));
     });
     expect(existsSync(disk)).toBe(false);
   });
@@ -97,10 +97,10 @@ test('urgent work interrupts a reader, snapshots run beside it, and other work i
   const [attached, removed] = [await volume('attached'), await volume('removed')];
   await vm('user', 'attached');
   for (const name of ['renamed', 'stopped']) expect(await power(name, 'start')).toBe('');
-  const interrupts = (reader: MomentReader, action: () => Promise<string>, message: string): Promise<void> =>
-    reader.read(async (moments) => {
+  const interrupts = (reader: DiskViewReader, action: () => Promise<string>, message: string): Promise<void> =>
+    reader.read(async (views) => {
       expect(await action()).toBe('');
-      await expect(readFirst(moments)).rejects.toMatchObject({ kind: 'conflict', message: expect.stringContaining(message) });
+      await expect(readFirst(views)).rejects.toMatchObject({ kind: 'conflict', message: expect.stringContaining(message) });
     });
   // In parallel, because each waits for its reader first.
   await Promise.all([
@@ -113,15 +113,15 @@ test('urgent work interrupts a reader, snapshots run beside it, and other work i
       async () => (await result('POST', `${VOLUMES}/removed/snapshots`, { name: 'beside' })) || result('DELETE', `${VOLUMES}/removed`),
       'a request to delete it',
     ),
-    renamed.read(async (moments) => {
+    renamed.read(async (views) => {
       expect(await result('POST', '/1.0/instances/renamed/snapshots', { name: 'beside' })).toBe('');
       expect(await result('PUT', '/1.0/instances/renamed', { restore: 'beside' })).toContain('is being read by "backup"');
-      expect(await readFirst(moments)).toEqual(Buffer.alloc(1));
+      expect(await readFirst(views)).toEqual(Buffer.alloc(1));
     }),
   ]);
 });
 
-test('readers of one VM take turns, and a waiting one can be cancelled', async () => {
+test('readers of one VM wait for each other, and a waiting one can be cancelled', async () => {
   const data = await volume('queued-data');
   const reader = await vm('queued', 'queued-data');
   expect(await power('queued', 'start')).toBe('');
@@ -141,11 +141,11 @@ test('readers of one VM take turns, and a waiting one can be cancelled', async (
   expect(steps).toEqual(['first', 'second', 'third']);
 });
 
-test('a failed flush does not prevent the moment, and a failed atMoment frees the VM', async () => {
+test('a failed flush does not prevent the view, and a failed atInstant frees the VM', async () => {
   const reader = await vm('flushed');
   expect(await power('flushed', 'start')).toBe('');
-  const flush = jest.spyOn(driver().moments, 'flushGuest').mockRejectedValue(new Error('no answer'));
-  await expect(reader.update({ quiesce: true, atMoment: () => Promise.reject(new Error('no NVRAM')) })).rejects.toThrow('no NVRAM');
+  const flush = jest.spyOn(driver().diskViews, 'flushGuest').mockRejectedValue(new Error('no answer'));
+  await expect(reader.update({ quiesce: true, atInstant: () => Promise.reject(new Error('no NVRAM')) })).rejects.toThrow('no NVRAM');
   expect(await reader.update({ quiesce: true })).toEqual(['unknown']);
   expect(flush).toHaveBeenCalledTimes(2);
 });
@@ -158,7 +158,7 @@ test('a disk that QEMU cannot export, or that two VMs use, needs a pool with clo
   for (const name of ['one', 'two']) expect(await power(name, 'start')).toBe('');
   await expect(shared.update()).rejects.toThrow('other instances use it');
   expect(await power('two', 'stop')).toBe('');
-  jest.spyOn(driver().moments, 'open').mockResolvedValue(undefined);
+  jest.spyOn(driver().diskViews, 'open').mockResolvedValue(undefined);
   await expect(first.update()).rejects.toThrow('Unset io.threads');
   const wasFrozen: boolean[] = [];
   jest.spyOn(slice.pools.snapshots, 'capture').mockImplementation((async () => {

@@ -9,12 +9,12 @@ import type { WebSocket } from 'ws';
 const LOOK_MS = 1000;
 
 /**
- * Lends the connection of a websocket to the sidecar, which writes a command's output to it as frames (`native/loan.c`).
+ * Hands the connection of a websocket over to the sidecar, which writes a command's output to it as frames (`native/handover.c`).
  *
  * The daemon still reads from the connection, but its own frames (pings, pongs, the close) must not fall into one of the sidecar's.
  * So the connection is corked, and whenever such a frame waits, the sidecar is asked to hold after its current frame.
  */
-export class SocketLoan {
+export class SocketHandover {
   private state: 'lent' | 'holding' | 'over' = 'lent';
   private timer: NodeJS.Timeout | undefined;
 
@@ -28,13 +28,13 @@ export class SocketLoan {
   }
 
   /** @returns Undefined where the daemon has to write the frames itself: with TLS, or behind bytes that are not sent yet. */
-  static of(websocket: WebSocket): SocketLoan | undefined {
+  static of(websocket: WebSocket): SocketHandover | undefined {
     // Neither ws nor Node has a public way to these.
     const { _socket: socket } = websocket as { _socket?: Socket & { _handle?: { fd?: number } | null } };
     const fd = socket?._handle?.fd ?? -1;
     if (socket === undefined || socket instanceof TLSSocket || fd < 0) return undefined;
     if (websocket.readyState !== websocket.OPEN || socket.writableLength > 0) return undefined;
-    return new SocketLoan(websocket, socket, `${process.pid}:${fd}:${fstatSync(fd, { bigint: true }).ino}`);
+    return new SocketHandover(websocket, socket, `${process.pid}:${fd}:${fstatSync(fd, { bigint: true }).ino}`);
   }
 
   /** Takes over the reading of the sidecar's control stream, once the command runs. */

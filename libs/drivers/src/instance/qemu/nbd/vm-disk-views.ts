@@ -4,8 +4,8 @@ import { BlockSet } from '../../../disk/changes/block-set.js';
 import type { ChangeRecords, MarkChange } from '../../../disk/changes/change-records.js';
 import { isOpenIn } from '../../../disk/changes/disk-proof.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
-import type { ByteRange, DiskMoment } from '../../../disk/disk-moment.js';
-import type { OpenMoments, WantedDisk } from '../../capabilities/disk-moments.js';
+import type { ByteRange, DiskView } from '../../../disk/disk-view.js';
+import type { OpenDiskViews, WantedDisk } from '../../capabilities/disk-views.js';
 import type { NbdServer } from '../../capabilities/nbd.js';
 import { nodeOfDevice } from '../block/disk-switch.js';
 import { type BlockNode, blockNodes } from '../monitor/block-nodes.js';
@@ -13,7 +13,7 @@ import { type QmpClient, unlessHung } from '../monitor/qmp-client.js';
 import { addBitmap, connectToNode, dirtyRanges, nameInQemu, ownBitmaps, removeBitmap } from './mark-bitmaps.js';
 import { type Action, findThreadedDisk, hasStopped, serveNodes, stoppedDuringRead } from './snapshot-server.js';
 
-/** A copy of the bitmap of `since`, as it was at the moment. */
+/** A copy of the bitmap of `since`, as it was at the instant. */
 const CHANGED = 'changed';
 /** Of `base:allocation`. A hole without it may hold data. */
 const STATE_ZERO = 2;
@@ -21,7 +21,7 @@ const STATE_ZERO = 2;
 const SECTOR_BYTES = 512;
 const CLOSE_WAIT_MS = 10_000;
 
-export interface MomentsVm {
+export interface ViewedVm {
   readonly monitor: QmpClient;
   readonly pid: number;
   /** The VM's run directory. */
@@ -35,8 +35,12 @@ interface MarkedDisk {
   readonly added: readonly string[];
 }
 
-/** See `MomentAccess.open`. */
-export async function openMoments(records: ChangeRecords, vm: MomentsVm, wanted: readonly WantedDisk[]): Promise<OpenMoments | undefined> {
+/** See `DiskViewAccess.open`. */
+export async function openDiskViews(
+  records: ChangeRecords,
+  vm: ViewedVm,
+  wanted: readonly WantedDisk[],
+): Promise<OpenDiskViews | undefined> {
   const { monitor, folder } = vm;
   const devices = wanted.map(({ device }) => device);
   if ((await findThreadedDisk(monitor, devices)) !== undefined) return undefined;
@@ -65,15 +69,15 @@ export async function openMoments(records: ChangeRecords, vm: MomentsVm, wanted:
   };
   return Undo.run(async (undo) => {
     undo.add('remove the NBD export', () => unlessHung(close(), CLOSE_WAIT_MS));
-    const moments = await Promise.all(disks.map((disk) => momentOf(server, disk, explain)));
-    return { moments, close: () => unlessHung(close(), CLOSE_WAIT_MS) };
+    const views = await Promise.all(disks.map((disk) => viewOf(server, disk, explain)));
+    return { views, close: () => unlessHung(close(), CLOSE_WAIT_MS) };
   });
 }
 
 /** Records the new mark, and removes the bitmaps that no mark needs any more. */
 async function markDisk(
   records: ChangeRecords,
-  { monitor, pid }: MomentsVm,
+  { monitor, pid }: ViewedVm,
   node: BlockNode | undefined,
   { device, path, order }: WantedDisk,
 ): Promise<MarkedDisk> {
@@ -96,7 +100,7 @@ function copyChanges({ node, since }: MarkedDisk): Action[] {
   return [addBitmap(node, CHANGED, { disabled: true }), { type: 'block-dirty-bitmap-merge', data: merge }];
 }
 
-async function momentOf(server: NbdServer, { node, since }: MarkedDisk, explain: (error: unknown) => Promise<never>): Promise<DiskMoment> {
+async function viewOf(server: NbdServer, { node, since }: MarkedDisk, explain: (error: unknown) => Promise<never>): Promise<DiskView> {
   const client = await connectToNode(server, node, 'base:allocation');
   const { bytes } = client;
   async function* explained(ranges: AsyncIterable<ByteRange>): AsyncGenerator<ByteRange> {

@@ -9,8 +9,8 @@ interface Place {
 /** Own addresses, which a join changes. */
 export const ADDRESS_KEYS = ['cluster.https_address', 'core.https_address'] as const;
 
-/** What a server that is joining a cluster has noted, for a start after it was interrupted. */
-export interface JoinNote {
+/** What a server that is joining a cluster has recorded, for a start after it was interrupted. */
+export interface JoinRecord {
   /** Its id in the cluster's log. */
   readonly member: string;
   /** The log's directory. */
@@ -28,7 +28,7 @@ export const JOIN_TABLE = `
       certificate TEXT NOT NULL, completing INTEGER NOT NULL, place TEXT NOT NULL, config TEXT NOT NULL);
     `;
 
-interface Row extends Omit<JoinNote, 'addresses' | 'isCompleting'> {
+interface Row extends Omit<JoinRecord, 'addresses' | 'isCompleting'> {
   readonly addresses: string;
   readonly completing: number;
   readonly place: string;
@@ -37,7 +37,7 @@ interface Row extends Omit<JoinNote, 'addresses' | 'isCompleting'> {
 
 const rowOf = (connection: Connection): Row | undefined => connection.get<Row>('SELECT * FROM joining');
 
-export function readJoinNote(connection: Connection): JoinNote | undefined {
+export function readJoinRecord(connection: Connection): JoinRecord | undefined {
   const row = rowOf(connection);
   if (row === undefined) return undefined;
   const { member, folder, addresses, certificate, completing } = row;
@@ -45,25 +45,25 @@ export function readJoinNote(connection: Connection): JoinNote | undefined {
 }
 
 /** @param before What to go back to. */
-export function writeJoinNote(
+export function writeJoinRecord(
   connection: Connection,
-  note: Omit<JoinNote, 'isCompleting'>,
+  record: Omit<JoinRecord, 'isCompleting'>,
   before: Place,
   config: Readonly<Record<string, string>>,
 ): void {
   const addresses = Object.fromEntries(ADDRESS_KEYS.map((key) => [key, config[key] ?? '']));
   connection.run(
     'INSERT OR REPLACE INTO joining (id, member, folder, addresses, certificate, completing, place, config) VALUES (1, ?, ?, ?, ?, 0, ?, ?)',
-    note.member,
-    note.folder,
-    JSON.stringify(note.addresses),
-    note.certificate,
+    record.member,
+    record.folder,
+    JSON.stringify(record.addresses),
+    record.certificate,
     JSON.stringify(before),
     JSON.stringify(addresses),
   );
 }
 
-/** Where the log was before, and the addresses. Undefined: nothing is noted. */
+/** Where the log was before, and the addresses. Undefined: nothing is recorded. */
 export function beforeJoin(
   connection: Connection,
 ): { readonly place: Place; readonly config: Readonly<Record<string, string>> } | undefined {
