@@ -8,6 +8,9 @@ export const ClockOf = port('Clock');
 /** The daemon's source of time and timers. Background work belongs in a `Loop` or in `Retries` instead (decision 60). */
 export const clock = {
   nowMs: (): number => Date.now(),
+  now: (): Date => new Date(clock.nowMs()),
+  /** The time as rows and events store it: RFC 3339 in UTC, with milliseconds. */
+  timestamp: (): string => clock.now().toISOString(),
   sleep: (ms: number, signal?: AbortSignalLike): Promise<void> => delay(ms, undefined, { signal: signal as AbortSignal | undefined }),
   /** For a time limit or an expiry. It does not keep the process alive. */
   after: (ms: number, action: () => void): NodeJS.Timeout => setTimeout(action, ms).unref(),

@@ -132,7 +132,7 @@ export class AuditTrail implements Auditor {
   private entryOf({ requestor, project }: Caller, method: string, path: string): AuditEntry {
     const { username: user, protocol, address } = requestor;
     return bounded({
-      ...{ at: new Date().toISOString(), member: this.options.memberName(), user, protocol, address, method, path, project },
+      ...{ at: clock.timestamp(), member: this.options.memberName(), user, protocol, address, method, path, project },
       ...{ status: 0, objects: [], operation: '', revision: this.options.store.revision },
     });
   }
@@ -190,7 +190,7 @@ export class AuditTrail implements Auditor {
   /** @returns Whether it removed any record. */
   private pruneSome(before: string): Promise<boolean> {
     const { store, memberName } = this.options;
-    const by = { at: new Date().toISOString(), member: memberName(), user: '', protocol: 'cluster', address: '' };
+    const by = { at: clock.timestamp(), member: memberName(), user: '', protocol: 'cluster', address: '' };
     const key = this.nextKey();
     return store.transaction(async (tx) => {
       const last = pruneAudit(tx, before, PRUNED_MAX);

@@ -5,6 +5,7 @@ import type { ServiceClient } from '@incus/client/web/service-client.js';
 import { deliveredAudit, listAudit, recordAuditDelivery } from '@incus/db/repositories/access/audit.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../clock.js';
 import { serviceClient } from '../config/outgoing-calls.js';
 import { Log } from '../log.js';
 import { LeaderDuty } from '../member/leader-duty.js';
@@ -72,7 +73,7 @@ export class AuditWebhook {
 
   /** @throws Error unless the records arrived */
   private async post({ url, secret }: Webhook, records: readonly AuditRecord[]): Promise<void> {
-    const body = JSON.stringify({ type: 'audit.records', timestamp: new Date().toISOString(), data: { records } });
+    const body = JSON.stringify({ type: 'audit.records', timestamp: clock.timestamp(), data: { records } });
     // The same records have the same id when they are sent again.
     const id = `audit_${records[0]?.id}_${records.at(-1)?.hash.slice(0, 16)}`;
     const { status } = await this.client.call(url, {

@@ -67,7 +67,7 @@ export class CertificateTokens {
     if (this.serverConfig.values().text('core.https_address') === '')
       throw invalid("Can't issue token when server isn't listening on network");
     const secret = newSecret();
-    const expiresAt = expiryAfter(new Date(), this.serverConfig.values().text('core.remote_token_expiry'))?.toISOString();
+    const expiresAt = expiryAfter(clock.now(), this.serverConfig.values().text('core.remote_token_expiry'))?.toISOString();
     const { name, description, restricted } = post;
     const token = { secretHash: hashSecret(secret), name, description, restricted, projects: post.projects ?? [], expiresAt };
     const id = await this.store.transaction(async (tx) => insertCertificateToken(tx, token));

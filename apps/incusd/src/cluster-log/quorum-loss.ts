@@ -3,6 +3,7 @@ import { hasQuorum } from '@incus/cluster/raft/quorum.js';
 import { knowledgeOf, makeOnlyMember } from '@incus/cluster/runtime/log/recover.js';
 import type { GivenUp, RaftNode } from '@incus/db/local/local-store.js';
 import { storedPeers } from '@incus/db/repositories/cluster/stored-peers.js';
+import { clock } from '../clock.js';
 import { logAddressFor } from '../cluster/log/member-log.js';
 import { type FoundMember, lookFor, namesOf, type OtherMember, refusal, refuseSilence } from './other-members.js';
 import { ask, type MemberPaths, printTable, refuseRunning, type Terminal, withMember } from './recovery-commands.js';
@@ -43,7 +44,7 @@ export async function recoverFromQuorumLoss(paths: MemberPaths, options: Recover
   const forgotten = await makeOnlyMember(paths.raft);
   const known = found.map((one) => one.member);
   const unknown = forgotten.filter((member) => !known.some((one) => one.member === member));
-  const givenUpAt = new Date().toISOString();
+  const givenUpAt = clock.timestamp();
   const givenUp = [
     ...known.map((one) => givenUpOf(one, givenUpAt)),
     ...unknown.map((member) => ({ member, name: '', fingerprint: '', raftAddress: '', givenUpAt })),

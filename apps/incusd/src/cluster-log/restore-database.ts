@@ -70,7 +70,7 @@ export async function restoreDatabase(
       "if the server that made the export still runs, both servers undo each other's changes in OVN. Make sure that it is powered off, then use --force. For a rehearsal, use --detach-ovn",
     );
   if (!options.isSure) throw invalid('Nothing was changed. Run again with --yes');
-  const givenUpAt = new Date().toISOString();
+  const givenUpAt = clock.timestamp();
   const givenUp = others.map((one) => givenUpOf(one, givenUpAt));
   await continueFrom(paths, file, exported, self, identity, { isClustered, givenUp, isDetachedFromOvn });
   if (usesEtcd(paths)) {

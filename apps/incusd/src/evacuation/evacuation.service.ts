@@ -20,6 +20,7 @@ import { findNodeById, getNode, type NodeRecord, type NodeState, setNodeState } 
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Evacuation, EvacuationMode, InstancePlan } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';
+import { clock } from '../clock.js';
 import { MembersService } from '../cluster/members/members.service.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { lifecycleEvent } from '../events/event-hub.js';
@@ -189,7 +190,7 @@ export class EvacuationService {
   /** @returns Whether the same was under way and interrupted. @throws Fault `internal` in the contract's words */
   private enter(id: number, kind: EvacuationKind, mode: string): Promise<boolean> {
     const [done, state] = kind === 'evacuate' ? (['evacuated', 'evacuating'] as const) : (['created', 'restoring'] as const);
-    const startedAt = new Date().toISOString();
+    const startedAt = clock.timestamp();
     return patiently(() =>
       this.store.transaction(async (tx) => {
         const node = findNodeById(tx, id);

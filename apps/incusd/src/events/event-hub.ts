@@ -74,7 +74,7 @@ export class EventHub {
   }
 
   eventNow(type: EventType, project: string, metadata: unknown): Event {
-    const timestamp = new Date().toISOString();
+    const timestamp = clock.timestamp();
     return { type, timestamp, metadata, location: this.location(), ...(project === '' ? {} : { project }) };
   }
 

@@ -16,6 +16,7 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
 import { place } from '@incus/scheduler/placement.js';
+import { clock } from '../clock.js';
 import { eventOf } from '../instances/core/instance-events.js';
 import { PlacementFacts } from '../instances/core/placement-facts.js';
 import { layoutFor } from '../instances/core/placement-rules.js';
@@ -81,7 +82,7 @@ export class Failovers {
 
   /** The caller has waited until the member's lease is over. @throws Fault `conflict` when the member is back */
   async take(fence: FenceRecord, id: number, { caller, member, returns }: Taking): Promise<FailoverRecord> {
-    const change = { at: new Date().toISOString(), key: randomBytes(8).toString('hex') };
+    const change = { at: clock.timestamp(), key: randomBytes(8).toString('hex') };
     const candidates = this.store.readNow((view) => this.facts.candidates(view));
     const { instance, failover } = await this.store.transaction(async (tx) => {
       const plan = planOn(tx, id, fence.nodeId);

@@ -25,7 +25,7 @@ export class FenceWait {
 
   /** Resolves when the member runs no leased instance any more. @throws Fault `conflict` when it lifts the fence */
   async run(node: NodeRecord, signal: AbortSignal, onWait: (ms: number) => void): Promise<FenceRecord> {
-    const fresh = { nodeId: node.id, token: randomUUID(), fencedAt: new Date().toISOString() };
+    const fresh = { nodeId: node.id, token: randomUUID(), fencedAt: clock.timestamp() };
     const { fence, leaseMs } = await this.store.transaction(async (tx) => {
       const [promisedMs, found] = [requireLeaseMs(tx, node), findFence(tx, node.id)];
       if (found === undefined) putFence(tx, fresh);

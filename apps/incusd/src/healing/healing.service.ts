@@ -15,6 +15,7 @@ import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.r
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { type InstancePlan, withStartProtection } from '@incus/scheduler/evacuation.js';
+import { clock } from '../clock.js';
 import { Loop } from '../loop.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { rounds } from '../member/rounds.js';
@@ -94,7 +95,7 @@ export class HealingService {
 
   private async fence(node: NodeRecord): Promise<void> {
     const token = randomUUID();
-    const fencedAt = new Date().toISOString();
+    const fencedAt = clock.timestamp();
     const isFenced = await this.store.transaction(async (tx) => {
       const isNeeded = findLeaseMs(tx, node.id) !== undefined && findFence(tx, node.id) === undefined;
       if (isNeeded && (sharedInstances(tx, node).size > 0 || healable(tx, node).length > 0))

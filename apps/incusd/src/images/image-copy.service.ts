@@ -12,6 +12,7 @@ import {
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { sees } from '../access/rights.js';
+import { clock } from '../clock.js';
 import type { Operation } from '../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';
@@ -54,7 +55,7 @@ export class ImageCopyService {
       announce(tx, caller, 'image-updated', fingerprint);
     } else {
       const { sizeBytes, architecture, type, createdAt } = image;
-      const uploadedAt = new Date().toISOString();
+      const uploadedAt = clock.timestamp();
       await insertImage(tx, {
         ...content,
         fingerprint,

@@ -10,6 +10,7 @@ import type { Store, Tx } from '@incus/db/store/store.js';
 import { detectPacking } from '@incus/drivers/image/archive/compression.js';
 import { furtherDisksOf } from '@incus/drivers/image/foreign/further-disks.js';
 import { checkImageDisks } from '@incus/drivers/image/foreign/image-disks.js';
+import { clock } from '../clock.js';
 import type { Operation } from '../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -70,7 +71,7 @@ export class ImageIntake {
     // Another project that has the image keeps the files, which are equal.
     if (!isKept) undo.add('image files', () => this.files.remove(image.fingerprint));
     await this.files.place(image.fingerprint, image.files);
-    const uploadedAt = new Date().toISOString();
+    const uploadedAt = clock.timestamp();
     await this.store.transaction(async (tx) => {
       const id = await insertImage(tx, { ...image, project: actor.project, member: this.memberName(), uploadedAt });
       await addAliases(tx, actor, { id, fingerprint: image.fingerprint }, image.aliases);

@@ -12,6 +12,7 @@ import { readServerConfig } from '@incus/db/repositories/server/server-config.re
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { demandUse } from '../access/referenced-objects.js';
+import { clock } from '../clock.js';
 import { StoreOf } from '../store.port.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -95,7 +96,7 @@ export class ImageSourceService implements ImageSource {
   }
 
   async used(project: string, fingerprint: string): Promise<void> {
-    const usedAt = new Date().toISOString();
+    const usedAt = clock.timestamp();
     await this.store.transaction((tx) => touchImage(tx, project, fingerprint, usedAt));
   }
 

@@ -3,6 +3,7 @@ import { architectureId } from '@incus/api/values/architecture.js';
 import { convertForeign, type ForeignOptions } from '@incus/drivers/image/foreign/foreign-image.js';
 import { type ImageContent, readImageMetadata } from '@incus/drivers/image/packing/image-metadata.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
+import { clock } from '../clock.js';
 import type { Operation } from '../operations/operation.js';
 import { stepProgress } from '../operations/step-progress.js';
 import type { IncomingImage } from './image-intake.js';
@@ -48,7 +49,7 @@ export async function describeImageOrDisk(
   operation?.updateMetadata({ notes: converted.notes });
   return {
     ...image,
-    createdAt: new Date().toISOString(),
+    createdAt: clock.timestamp(),
     properties: { ...(options.filename === '' ? {} : { description: options.filename }), ...image.properties },
   };
 }

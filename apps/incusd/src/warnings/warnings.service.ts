@@ -56,7 +56,7 @@ export interface DebugWarning {
  */
 @Injectable()
 export class WarningsService {
-  private readonly startedAt = new Date().toISOString();
+  private readonly startedAt = clock.timestamp();
   private readonly pruning = new Loop(
     () => this.prune(),
     (err) => this.log.error({ err }, 'could not delete old warnings'),
@@ -93,7 +93,7 @@ export class WarningsService {
       if (status !== 'resolved') throw invalid(`Invalid warning type ${quote(status)}`);
       throw new Fault('forbidden', 'Status may only be set to "acknowledge" or "new"');
     }
-    const at = new Date().toISOString();
+    const at = clock.timestamp();
     await this.store.transaction(async (tx) => {
       setWarningStatus(tx, uuid, status, at);
       tx.emit(warningEvent(caller, status === 'new' ? 'warning-reset' : 'warning-acknowledged', uuid));
@@ -109,7 +109,7 @@ export class WarningsService {
 
   /** `POST /internal/debug/warnings`, for tests. */
   async create(given: DebugWarning): Promise<void> {
-    const seen = { message: given.message, at: new Date().toISOString(), uuid: randomUUID() };
+    const seen = { message: given.message, at: clock.timestamp(), uuid: randomUUID() };
     try {
       await this.store.transaction(async (tx) => {
         const { entity_type_code: entityType, entity_id: entityId, type_code: typeCode } = given;
@@ -121,7 +121,7 @@ export class WarningsService {
   }
 
   report({ kind, message, entity, projectId }: Report): void {
-    const seen = { message, at: new Date().toISOString(), uuid: randomUUID() };
+    const seen = { message, at: clock.timestamp(), uuid: randomUUID() };
     const { cluster } = this.store;
     this.write(() =>
       this.store.transaction(async (tx) => {
@@ -136,7 +136,7 @@ export class WarningsService {
   /** It is over, if it ever was. Each member has its own part of a network or pool, so it resolves only its own warnings of those. */
   resolve(given: Resolved): void {
     const isPerMember = given.entity?.type === 'network' || given.entity?.type === 'storagePool';
-    const at = new Date().toISOString();
+    const at = clock.timestamp();
     this.write(async () => {
       const what = isPerMember ? { ...given, nodeId: this.thisMember.id } : given;
       // Most of the time there is nothing, and nothing to wait for.

@@ -8,6 +8,7 @@ import { effectiveProject, getProject } from '@incus/db/repositories/projects/pr
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { insertStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { demandReferences } from '../../access/referenced-objects.js';
+import { clock } from '../../clock.js';
 import { ConfigChecks } from '../../instances/admission/config-checks.js';
 import { admit, layered } from '../../instances/admission/instance-admission.js';
 import { rootDisk } from '../../instances/core/device-selectors.js';
@@ -58,7 +59,7 @@ export class NewInstances {
     await checks.raw(wanted);
     await rehearsal.transaction(async (tx) => {
       admit(tx, checks, { project, name, type, nodeId, ...layered(own, expanded) }, { isElsewhere });
-      const common = { name, type, nodeId, description, createdAt: new Date().toISOString() };
+      const common = { name, type, nodeId, description, createdAt: clock.timestamp() };
       const architecture = architectureId(architectureName(architectures?.[0] ?? architectureOfNode(process.arch)));
       const place = { project: getProject(tx, project), profileProject: effectiveProject(tx, project, 'profiles') };
       await insertInstance(tx, { ...common, ...place, architecture, ephemeral, config: own.config, devices: own.devices, profiles });

@@ -15,6 +15,7 @@ import {
 import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
 import type { View } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
+import { clock } from '../../clock.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { checkFree, requestedContent } from '../../storage/custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
@@ -94,7 +95,7 @@ export class VolumeKind implements Kind {
     await (await scene.rehearsal()).transaction(async (tx) => {
       const key = { pool, project: effectiveProject(tx, wanted.project, 'storage.volumes'), type: 'custom', name, nodeId } as const;
       checkFree(tx, key);
-      await insertStorageVolume(tx, { ...key, contentType, description, config, createdAt: new Date().toISOString() });
+      await insertStorageVolume(tx, { ...key, contentType, description, config, createdAt: clock.timestamp() });
     });
     return { ...posted(wanted, post, withTarget(collectionUrl(wanted), location)), location };
   }

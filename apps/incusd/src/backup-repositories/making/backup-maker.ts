@@ -9,6 +9,7 @@ import {
 import type { Store } from '@incus/db/store/store.js';
 import { isReadable } from '@incus/drivers/restic/restore-volume.js';
 import { IncompleteSnapshot, type SavedSnapshot } from '@incus/drivers/restic/save-files.js';
+import { clock } from '../../clock.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { hasDisk, SERVER_NAME, seriesOf, type Subject } from '../core/subjects.js';
@@ -36,7 +37,7 @@ export class BackupMaker {
   }
 
   async make(subject: Subject | undefined, order: BackupOrder): Promise<RepositoryBackup> {
-    const createdAt = new Date().toISOString();
+    const createdAt = clock.timestamp();
     const { name: repository } = order.repository;
     const saving = subject === undefined ? this.server.save(order) : (hasDisk(subject) ? this.disks : this.files).save(subject, order);
     const saved = await saving.catch(async (error: unknown) => {

@@ -13,6 +13,7 @@ import { saveDisk, StaleBlockList } from '@incus/drivers/restic/save-disk.js';
 import type { SavedSnapshot } from '@incus/drivers/restic/save-files.js';
 import type { TreeEntry } from '@incus/drivers/restic/served-tree.js';
 import { readSideFiles } from '@incus/drivers/restic/side-files.js';
+import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { refOf } from '../../storage/core/volume-names.js';
@@ -109,7 +110,7 @@ export class DiskBackups {
       const disks = [{ volume, reader: READER, mark, since: stored?.mark }];
       return this.views.read({ ...request, disks }, ([view]) => {
         invariant(view !== undefined, 'each disk has a view');
-        return work({ view, time: new Date().toISOString(), earlier: stored?.list, keep: (blocks) => blocks.save(path, mark) });
+        return work({ view, time: clock.timestamp(), earlier: stored?.list, keep: (blocks) => blocks.save(path, mark) });
       });
     });
   }

@@ -77,7 +77,7 @@ export class FileBackups {
         if (!(error instanceof HeldTooLong || error instanceof MissingParent)) throw error;
       }
     }
-    const draftAt = new Date();
+    const draftAt = clock.now();
     if (this.freezes(described)) await cleanMappedPages(directory, signal);
     const draft = await this.whileHere(described.subject, signal, (watched) =>
       saveOrBeginAnew(order, { ...common, labels: asDraft(common.labels), source: 'changing', signal: watched }),

@@ -6,6 +6,7 @@ import { recordCertificate } from '@incus/db/export/exported-certificate.js';
 import type { Store } from '@incus/db/store/store.js';
 import { copyReplica } from '@incus/db/transfer/lost-servers.js';
 import { type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
+import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { replaceCertificate, ServerCertificate } from '../../member/certificate.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -35,7 +36,7 @@ export class ServerBackups {
 
   async save(order: BackupOrder): Promise<SavedSnapshot> {
     const { repository, restic, progress, signal } = order;
-    const createdAt = new Date().toISOString();
+    const createdAt = clock.timestamp();
     // After this read the replica has every change up to `createdAt`.
     await this.store.read((view) => refuseDuringRecovery(view, 'The server cannot be backed up'));
     const { members, silent } = await this.members.collect(order, this.series(), createdAt);

@@ -75,7 +75,7 @@ export class Successor {
     ]);
     await this.createPools(caller, lost.pools);
     this.requireEmpty();
-    const beganAt = new Date().toISOString();
+    const beganAt = clock.timestamp();
     const pools = this.presentPools().map((pool) => withLostKeys(pool, lost.pools));
     // The former writer stays, so that its backups go on expiring.
     const { [WRITER_KEY]: _writer, ...config } = repository.config;

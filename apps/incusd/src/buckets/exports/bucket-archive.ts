@@ -26,7 +26,7 @@ const headerOf = (name: string, storedBytes: number, at: Date, xattrs: TarEntry[
 /** The entries of the archive, without its end. */
 export async function* archiveEntries(index: string, objects: AsyncIterable<CarriedObject>): AsyncGenerator<Buffer> {
   const body = Buffer.from(index);
-  yield Buffer.concat([headerOf('backup/index.yaml', body.length, new Date(), new Map()), body, padding(body.length)]);
+  yield Buffer.concat([headerOf('backup/index.yaml', body.length, clock.now(), new Map()), body, padding(body.length)]);
   for await (const { key, content, attributes, modifiedAt } of objects) {
     const json = JSON.stringify(attributes);
     const name = key.endsWith('/') ? `${FOLDERS}${key.slice(0, -1)}.folder` : `${OBJECTS}${key}`;

@@ -2,6 +2,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { clock } from '../../clock.js';
 import type { JoinedChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { type Attributes, attributesOf, type ObjectMeta, parseStored, type UploadInfo, UploadSchema } from './object-meta.js';
@@ -44,7 +45,7 @@ export class MultipartUploads {
     if ((await this.namesIn(UPLOADS)).length >= UPLOADS_MAX)
       throw new S3Error('InvalidRequest', `The bucket has ${UPLOADS_MAX} unfinished multipart uploads. Complete or abort some`);
     const id = randomUUID();
-    await this.store.write(infoKey(id), contentOf(JSON.stringify({ key, ...attributes, initiated: new Date().toISOString() })));
+    await this.store.write(infoKey(id), contentOf(JSON.stringify({ key, ...attributes, initiated: clock.timestamp() })));
     return id;
   }
 

@@ -4,6 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { Locks } from '@incus/base/locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { clock } from '../../clock.js';
 import { checkFormatFile, FORMAT_FILE } from '../../config/format-file.js';
 import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { BLOCK_BYTES, BucketSpace, chargeOf, measure } from './bucket-space.js';
@@ -130,7 +131,7 @@ export class ObjectStore {
     const release = this.space.reserve(charge, replaced);
     const stage = async (staged: string): Promise<ObjectMeta> => {
       const md5 = await this.staging.write(staged, content);
-      const modified = (options.modifiedAt ?? new Date()).toISOString();
+      const modified = (options.modifiedAt ?? clock.now()).toISOString();
       const meta = { ...options.attributes, etag: options.etag ?? md5, size: content.bytes, last_modified: modified, key };
       await this.staging.write(`${staged}${META}`, contentOf(JSON.stringify(meta)));
       await this.locks.run(CHANGES, async () => {

@@ -71,7 +71,7 @@ export class JoinTokens {
     this.members.requireClustered('This server');
     requireName(instanceNameError, name);
     const secret = newSecret();
-    const createdAt = new Date();
+    const createdAt = clock.now();
     const expiresAt = (expiryAfter(createdAt, this.serverConfig.values().text('cluster.join_token_expiry')) ?? createdAt).toISOString();
     const addresses = await this.store.read((view) => this.reachable(view, name));
     const operation = sharedOperationId();

@@ -18,6 +18,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
@@ -70,7 +71,7 @@ export class MemberRemoval {
     if (node.id === this.thisMember.id) return this.askAnother(caller, node, force);
     if (!force) await this.requireThere(node);
     if (node.identity !== undefined) await this.takeOutOfLog(node.identity.member);
-    const leftAt = new Date().toISOString();
+    const leftAt = clock.timestamp();
     const key = randomBytes(8).toString('hex');
     const { settings, inherited } = await this.store.transaction(async (tx) => {
       const inherited = await inheritCopies(tx, node, { at: leftAt, key });

@@ -3,6 +3,7 @@ import type { Event } from '@incus/api/server/event.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { Fault } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { clock } from '../../clock.js';
 
 /** The operations of a member that is silent for longer count as failed. */
 const PATIENCE_MS = 5_000;
@@ -55,7 +56,7 @@ export class PeerOperations {
 
   private end(node: NodeRecord, event: OperationEvent, metadata: Operation): void {
     // The end may have been reported since.
-    if (this.running.get(node.id)?.delete(metadata.id) === true) this.tell({ ...event, timestamp: new Date().toISOString(), metadata });
+    if (this.running.get(node.id)?.delete(metadata.id) === true) this.tell({ ...event, timestamp: clock.timestamp(), metadata });
   }
 }
 

@@ -10,6 +10,7 @@ import {
   renewLogMember,
 } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
 import { peersOf } from '../log/address-book.js';
@@ -52,7 +53,7 @@ export class LogRenewal {
     await this.store.transaction(async (tx) => {
       if (findNodeById(tx, id)?.identity?.member !== identity.member)
         throw conflict(`Cluster member ${quote(name)} has sent this request twice`);
-      rememberFormerNode(tx, { ...identity, name, reason: 'removed', leftAt: new Date().toISOString() });
+      rememberFormerNode(tx, { ...identity, name, reason: 'removed', leftAt: clock.timestamp() });
       renewLogMember(tx, id, member);
     });
     const peers = this.store.readNow(peersOf);

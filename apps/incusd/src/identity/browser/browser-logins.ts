@@ -60,7 +60,7 @@ export class BrowserLogins {
   }
 
   private find(view: View, column: 'uuid' | 'proof_hash', value: string): AuthLoginRecord | undefined {
-    return this.gate.has('browserLogins') ? findAuthLogin(view, new Date().toISOString(), column, value) : undefined;
+    return this.gate.has('browserLogins') ? findAuthLogin(view, clock.timestamp(), column, value) : undefined;
   }
 
   private awaitExpiry(uuid: string, endMs: number): void {

@@ -11,6 +11,7 @@ import {
   insertAuthLoginLink,
 } from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { StoreOf } from '../../store.port.js';
@@ -40,7 +41,7 @@ export class LoginLinksService {
     if (!isOwn && !isAdministrator(visitor.caller))
       throw new Fault('forbidden', 'Only an administrator of the server can create a login link for somebody else');
     const origins = this.originsFor(visitor);
-    const [token, now] = [newSecret(), new Date()];
+    const [token, now] = [newSecret(), clock.now()];
     const lifetimeMs = this.lifetimeMs(visitor, expiry, now);
     const expiresAt = new Date(now.getTime() + LINK_LIFETIME_MS).toISOString();
     const id = await this.store.transaction(async (tx) => {
@@ -66,7 +67,7 @@ export class LoginLinksService {
       return link;
     };
     // A stranger's attempt ends here, and does not delay transactions.
-    await this.store.read((view) => find(view, new Date()));
+    await this.store.read((view) => find(view, clock.now()));
     return this.logins.create(visitor, (tx, now) => {
       const { kind, holder, certificateId, tokenHash, loginId, lifetimeMs, isTemporary } = find(tx, now);
       const parent = loginId === null ? undefined : findAuthLogin(tx, now.toISOString(), 'id', loginId);

@@ -17,6 +17,7 @@ import { passkeysOf } from '@incus/db/repositories/access/auth-passkeys.reposito
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { TrustStore } from '../../access/trust.js';
+import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { StoreOf } from '../../store.port.js';
@@ -59,7 +60,7 @@ export class AuthLoginsService {
 
   /** @param redeem Uses up the link or challenge, in the transaction that creates the login. @throws Fault `unauthenticated` */
   async create(visitor: Visitor, redeem: (tx: Tx, now: Date) => Grant): Promise<NewLogin> {
-    const [uuid, proof, cookie, now] = [randomUUID(), newSecret(), newSecret(), new Date()];
+    const [uuid, proof, cookie, now] = [randomUUID(), newSecret(), newSecret(), clock.now()];
     const { address } = visitor.caller.requestor;
     const expiresAt = await this.store.transaction(async (tx) => {
       const { holder, endMs, ...grant } = redeem(tx, now);
@@ -79,7 +80,7 @@ export class AuthLoginsService {
 
   async list({ caller, login }: Visitor): Promise<AuthLogin[]> {
     if (!this.peers.gate.has('browserLogins')) return [];
-    const logins = await this.store.read((view) => listAuthLogins(view, new Date().toISOString()));
+    const logins = await this.store.read((view) => listAuthLogins(view, clock.timestamp()));
     return logins.filter(managedBy(caller)).map((found) => render(found, found.id === login?.id));
   }
 
@@ -102,7 +103,7 @@ export class AuthLoginsService {
   }
 
   private end({ caller }: Visitor, uuid: string): Promise<AuthLoginRecord> {
-    const [now, hasTables, isManaged] = [new Date().toISOString(), this.peers.gate.has('browserLogins'), managedBy(caller)];
+    const [now, hasTables, isManaged] = [clock.timestamp(), this.peers.gate.has('browserLogins'), managedBy(caller)];
     return this.store.transaction(async (tx) => {
       const login = hasTables ? findAuthLogin(tx, now, 'uuid', uuid) : undefined;
       if (login === undefined || !isManaged(login)) throw notFound(`Login ${quote(uuid)} not found`);

@@ -20,6 +20,7 @@ import {
 import { getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { ServerCertificate } from '../../member/certificate.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
@@ -63,7 +64,7 @@ export class PasskeysService {
   async registrationOptions(visitor: Visitor): Promise<PublicKeyCredentialCreationOptionsJSON> {
     const { hostname: host } = this.siteOf(visitor);
     const { holder, userName, known } = await this.store.read((view) => {
-      const own = registrant(view, visitor, new Date());
+      const own = registrant(view, visitor, clock.now());
       const name = own.kind === 'tls' ? getCertificate(view, own.holder).name : own.holder;
       return { holder: own, userName: name, known: passkeysOf(view, own).map(({ credential }) => credential) };
     });
@@ -76,7 +77,7 @@ export class PasskeysService {
     const refused = (reason: string): Fault => invalid(`Cannot register the passkey: ${reason}`);
     if (name.trim() === '' || name.length > NAME_MAX) throw refused(`it needs a name of at most ${NAME_MAX} characters`);
     const { hostname: host, origin } = this.siteOf(visitor);
-    const [uuid, now, { challenge }] = [randomUUID(), new Date(), readAnswer(response)];
+    const [uuid, now, { challenge }] = [randomUUID(), clock.now(), readAnswer(response)];
     const purpose = registrationOf(await this.store.read((view) => registrant(view, visitor, now)));
     if (!this.challenges.isValid(challenge, purpose)) throw refused(STALE_CHALLENGE);
     const { verifyRegistration } = await loadWebAuthn();
@@ -132,7 +133,7 @@ export class PasskeysService {
     const counter = await verifyAuthentication(answer, { host, origins, challenge }, stored).catch((error: unknown) => {
       throw loginFailed(messageOf(error));
     });
-    const lifetimeMs = this.logins.defaultLifetimeMs(new Date());
+    const lifetimeMs = this.logins.defaultLifetimeMs(clock.now());
     return this.logins.create(visitor, (tx, now) => {
       const { id, kind, holder, certificateId, counter: last } = find(tx);
       if (id !== stored.id || (last > 0 && counter <= last)) throw loginFailed('the passkey was used at the same time. Try again');

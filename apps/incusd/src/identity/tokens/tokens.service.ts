@@ -14,6 +14,7 @@ import {
 } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { StoreOf } from '../../store.port.js';
 import { checkIdentityName } from '../identity-name.js';
@@ -41,7 +42,7 @@ export class AuthTokensService {
   async create(caller: Caller, { name, description, groups, expiry }: AuthTokensPost): Promise<AuthTokenSecret> {
     checkIdentityName('token', name);
     if (groups.length === 0) throw invalid('A token gets its permissions from its groups: name at least one group');
-    const now = new Date();
+    const now = clock.now();
     const expiresAt = expiry === 'never' ? undefined : expiryAfter(now, expiry || DEFAULT_EXPIRY);
     if (expiresAt !== undefined && expiresAt <= now) throw invalid('The token would expire at once');
     const token = TOKEN_PREFIX + randomBytes(32).toString('base64url');

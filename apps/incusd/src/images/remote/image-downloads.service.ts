@@ -25,6 +25,7 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { sees } from '../../access/rights.js';
+import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
@@ -160,7 +161,7 @@ export class ImageDownloads {
   private async adopt(actor: Actor, wanted: WantedImage, other: ImageRecord, origin: ImageOrigin | undefined): Promise<DownloadedImage> {
     const { fingerprint } = other;
     await this.fetcher.ensure(fingerprint);
-    const uploadedAt = new Date().toISOString();
+    const uploadedAt = clock.timestamp();
     const image = await this.files.exclusive(fingerprint, () =>
       this.store.transaction(async (tx) => {
         // Gone meanwhile, and the files with it.
@@ -216,7 +217,7 @@ export class ImageDownloads {
             ? { filename: '', ...(await describeImage(received, signal)) }
             : { ...describedBy(info, received), fingerprint: received.fingerprint, sizeBytes: received.sizeBytes, files: received };
       ({ fingerprint } = described);
-      const lastUsedAt = wanted.forInstance ? new Date().toISOString() : undefined;
+      const lastUsedAt = wanted.forInstance ? clock.timestamp() : undefined;
       const image: IncomingImage = {
         ...described,
         public: wanted.public,

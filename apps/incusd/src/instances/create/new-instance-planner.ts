@@ -6,6 +6,7 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { findInstance, type NewInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { ConfigChecks } from '../admission/config-checks.js';
@@ -77,7 +78,7 @@ export class NewInstancePlanner {
       'volatile.uuid.generation': uuid,
       ...missingVolatile(expanded.devices, expanded.config, () => randomMac(view, draft.project.name)),
     };
-    return this.complete({ ...draft, config: identified, nodeId: this.thisMember.id, createdAt: new Date().toISOString() }, expanded);
+    return this.complete({ ...draft, config: identified, nodeId: this.thisMember.id, createdAt: clock.timestamp() }, expanded);
   }
 
   /** As {@link plan}, for an admitted instance that has its identity already. */

@@ -12,6 +12,7 @@ import type { BackedUpVolume } from '@incus/drivers/documents/backup-index.js';
 import { type DescribedBackup, readBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
 import type { Caller } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';
+import { clock } from '../../clock.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
 import { checkBackend } from '../../storage/exports/volume-archive.js';
@@ -108,7 +109,7 @@ export class ImportPlanner {
       overrides: options.overrides,
       uuid: own['volatile.uuid'] || randomUUID(),
       cloudInitId: randomUUID(),
-      createdAt: new Date().toISOString(),
+      createdAt: clock.timestamp(),
       randomMac: () => randomMac(view, project.name),
     });
     const { instance, expanded, snapshots } = restored;

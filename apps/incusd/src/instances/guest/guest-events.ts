@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Event } from '@incus/api/server/event.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { clock } from '../../clock.js';
 import { hasGuestApi } from '../core/security-keys.js';
 import { VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { shareTag } from '@incus/drivers/instance/qemu/options/qemu-names.js';
@@ -35,7 +36,7 @@ export class GuestEvents {
   changed(before: InstanceRecord, after: InstanceRecord): void {
     const listeners = this.listening.get(before.id);
     if (listeners === undefined) return;
-    const events = changesForGuest(before, after, new Date().toISOString());
+    const events = changesForGuest(before, after, clock.timestamp());
     for (const listener of [...listeners]) {
       for (const event of events) if (listener.types.has(event.type)) listener.deliver(event);
       if (hasGuestApi(after.expandedConfig)) continue;

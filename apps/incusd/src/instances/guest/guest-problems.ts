@@ -195,7 +195,7 @@ export class GuestProblems {
   private writeLog(instance: InstanceRecord, text: string): void {
     const write = async (): Promise<void> => {
       const path = (await this.runtime.driver(instance.type).logFiles(driverRef(instance))).get('qemu.log');
-      if (path !== undefined) await appendFile(path, `${new Date().toISOString()} incusd: ${text}\n`);
+      if (path !== undefined) await appendFile(path, `${clock.timestamp()} incusd: ${text}\n`);
     };
     write().catch((error: unknown) => this.log.warn({ err: error, instance: instance.name }, 'could not write to the log of a VM'));
   }

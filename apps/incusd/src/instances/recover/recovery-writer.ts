@@ -13,6 +13,7 @@ import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/st
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { volumeEvent } from '../../storage/custom-volumes/custom-volumes.js';
@@ -116,7 +117,7 @@ export class RecoveryWriter {
       architecture: architectureId(container.architecture === '' ? architectureOfNode(process.arch) : container.architecture),
       ephemeral: container.ephemeral,
       description: container.description,
-      createdAt: container.createdAt ?? new Date().toISOString(),
+      createdAt: container.createdAt ?? clock.timestamp(),
       profiles: container.profiles,
     };
     return { pool, found, instance, profiles, spareUuid: randomUUID() };
@@ -142,7 +143,7 @@ export class RecoveryWriter {
     const key = { ...keyOf(tx, pool, found), nodeId: this.thisMember.id };
     const isShared = contentType === 'block' && attached.indexOf(textOf(key)) !== attached.lastIndexOf(textOf(key));
     const config = withPoolPresets(pool.spec.config, 'custom', isShared ? { 'security.shared': 'true' } : {}, contentType);
-    const createdAt = new Date().toISOString();
+    const createdAt = clock.timestamp();
     await insertStorageVolume(tx, { ...key, contentType, description: '', createdAt, config });
     const { id: volumeId } = getStorageVolume(tx, key);
     for (const snapshot of snapshots)

@@ -4,6 +4,7 @@ import { conflict } from '@incus/base/fault.js';
 import { handOverCopy } from '@incus/db/repositories/replication/failovers.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { type MoveEnd, MoveEnds, moveEnd } from '../../instances/migration/ends/move-ends.js';
 import { MoveChecks } from '../../instances/migration/move/move-checks.js';
 import { MoveCleanup } from '../../instances/migration/move/move-cleanup.js';
@@ -49,7 +50,7 @@ export class Handover {
     const identity = ({ plan, instance: { config } }: PlannedMove): string =>
       [plan.from.pool, plan.from.key, config['volatile.uuid.generation']].join();
     if (identity(planned) !== identity(opened)) throw conflict('The instance was changed during its move');
-    const change = { toNodeId: target.id, at: new Date().toISOString(), key: randomBytes(8).toString('hex') };
+    const change = { toNodeId: target.id, at: clock.timestamp(), key: randomBytes(8).toString('hex') };
     await this.records.commit(caller, planned, {}, (tx) =>
       handOverCopy(tx, { ...change, plan: planOn(tx, instance.id, instance.nodeId) }, mark),
     );

@@ -55,7 +55,7 @@ export class GuestViews {
     let takenAt = '';
     const atInstant = async (): Promise<void> => {
       order.confirm();
-      takenAt = new Date().toISOString();
+      takenAt = clock.timestamp();
       const all = async (): Promise<void> => {
         for (const update of updates) await update.atInstant();
       };

@@ -11,6 +11,7 @@ import {
 import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
+import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { rootVolumeOf } from '../../instances/core/root-volume.js';
@@ -80,7 +81,7 @@ export class ReplicaRows {
   }
 
   private write(instanceId: number): Promise<ReplicationPlan> {
-    const [self, since, key] = [this.thisMember.id, new Date().toISOString(), randomBytes(8).toString('hex')];
+    const [self, since, key] = [this.thisMember.id, clock.timestamp(), randomBytes(8).toString('hex')];
     return this.store.transaction(async (tx) => {
       const plan = planOn(tx, instanceId, self);
       const { missing, unwanted } = rowChanges(plan, this.moveTargets.get(instanceId));

@@ -27,6 +27,7 @@ import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { authorizerOf } from '../../access/authorizer.js';
 import { sees, seesInherited, seesPath } from '../../access/rights.js';
+import { clock } from '../../clock.js';
 import { StoreOf } from '../../store.port.js';
 import { checkFree, findVolume, requestedContent, volumeEvent } from './custom-volumes.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
@@ -125,7 +126,7 @@ export class StorageVolumesService {
       if (effectiveProject(tx, caller.project, 'storage.volumes') !== project)
         throw conflict('The project was changed during the request; try again');
       this.requireCreated(tx, pool);
-      await insertStorageVolume(tx, { ...key, description: post.description, createdAt: new Date().toISOString(), config });
+      await insertStorageVolume(tx, { ...key, description: post.description, createdAt: clock.timestamp(), config });
       tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
     };
     await this.locks.run(key, () => this.changes.run([{ records: [{ kind: 'volume-creation', volume: key }], apply, rows }]));

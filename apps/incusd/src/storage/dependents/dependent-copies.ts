@@ -9,6 +9,7 @@ import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/in
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { StoreOf } from '../../store.port.js';
 import { knownConfig } from '../core/known-config.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
@@ -64,7 +65,7 @@ export class DependentCopies {
     const config = knownConfig(this.mounts.usable(to.pool).driver, target, (snapshot ?? from).config);
     const snapshots = all.filter(({ name }) => what.snapshots.includes(name));
     return {
-      volume: { ...target, config, description: from.description, createdAt: new Date().toISOString() },
+      volume: { ...target, config, description: from.description, createdAt: clock.timestamp() },
       snapshots,
       source: from,
       make: (undo) => this.copies.copyTrees({ source: { volume: from, snapshot }, target, config, snapshots }, undo, signal),

@@ -7,6 +7,7 @@ import { backupNameError, requireName } from '@incus/api/values/names.js';
 import type { BackupRecord } from '@incus/db/repositories/storage/exports.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { type EventHub, EventHubOf, lifecycleEvent } from '../../events/event-hub.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -120,7 +121,7 @@ export class Exports {
         kind.table.insert(tx, kind.owner(tx, ownerId).name, {
           ownerId,
           name: wanted.name,
-          createdAt: toSecond(new Date()),
+          createdAt: toSecond(clock.now()),
           expiresAt: exportExpiry(wanted.expiresAt),
           withoutSnapshots: wanted.withoutSnapshots,
           optimizedStorage: optimized,

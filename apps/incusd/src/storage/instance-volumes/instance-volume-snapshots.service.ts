@@ -11,6 +11,7 @@ import {
 import { getStorageVolume, insertStorageVolume, updateStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { CopySource, SnapshotRef, VolumeRef, Fill } from '@incus/drivers/storage/contract/specs.js';
+import { clock } from '../../clock.js';
 import { InstanceLinks } from './instance-links.js';
 import type { CopiedVolume, CopyOptions, CopyResult, InstanceVolumeSnapshots } from './instance-volume-snapshots.port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
@@ -58,7 +59,7 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     const from = getStorageVolume(tx, source.volume);
     const { config } = source.snapshot === undefined ? from : (findVolumeSnapshot(tx, from.id, source.snapshot) ?? from);
     const nodeId = this.mounts.memberId(tx);
-    const createdAt = new Date().toISOString();
+    const createdAt = clock.timestamp();
     await insertStorageVolume(tx, { ...target, nodeId, contentType: from.contentType, description: '', createdAt, config });
     const { id } = getStorageVolume(tx, target);
     for (const row of listVolumeSnapshots(tx, from.id)) {

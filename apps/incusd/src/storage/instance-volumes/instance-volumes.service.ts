@@ -23,6 +23,7 @@ import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js'
 import { COPIED_KEY, withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import { StoreOf } from '../../store.port.js';
 import { capabilitiesOf } from '../core/usable-pool.js';
 import { HeldVolumes } from '../custom-volumes/held-volumes.js';
@@ -84,7 +85,7 @@ export class InstanceVolumesService implements InstanceVolumes {
     if (pool.status !== 'Created') throw new Fault('unavailable', 'Storage pool is unavailable on this server');
     const filled = this.initialConfig(volume, config);
     const contentType = INSTANCE_TYPES[volume.type].volumeContent;
-    await insertStorageVolume(tx, { ...volume, nodeId, contentType, description: '', createdAt: new Date().toISOString(), config: filled });
+    await insertStorageVolume(tx, { ...volume, nodeId, contentType, description: '', createdAt: clock.timestamp(), config: filled });
   }
 
   async removeRow(tx: Tx, volume: InstanceVolume): Promise<void> {
@@ -306,7 +307,7 @@ export class InstanceVolumesService implements InstanceVolumes {
   private async showImage({ pool, type }: Pick<InstanceVolume, 'pool' | 'type'>, fingerprint: string): Promise<void> {
     const key = { pool, project: DEFAULT_PROJECT, type: 'image', name: fingerprint } as const;
     if (this.store.readNow((view) => findStorageVolume(view, key)) !== undefined) return;
-    const createdAt = new Date().toISOString();
+    const createdAt = clock.timestamp();
     await this.store.transaction(async (tx) => {
       if (findStorageVolume(tx, key) !== undefined) return;
       const config = withPoolPresets(getStoragePool(tx, this.mounts.memberId(tx), pool).config, 'image', {});

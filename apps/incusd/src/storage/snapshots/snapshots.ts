@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { expiryAfter, expiryOf } from '@incus/api/values/expiry.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
@@ -69,7 +70,7 @@ export class Snapshots {
 
   /** Chooses name and expiry, by the request or the owner's configuration. @throws Fault */
   plan<O extends SnapshotOwner>(kind: SnapshotKind<O>, owner: O, post: RequestedSnapshot): WantedSnapshot {
-    const now = new Date();
+    const now = clock.now();
     const config = kind.config(owner);
     const name = post.name === '' ? this.nextName(kind, owner, config['snapshots.pattern'] ?? '', now) : post.name;
     kind.checkName(owner, name);
@@ -168,7 +169,7 @@ export class Snapshots {
     kind.checkTaking(owner, wanted);
     // A directory without a row is left for the operator: with a journal record, recovery would remove it.
     if (this.isStored(kind, owner, name) || (await kind.isOnDisk(owner, name))) throw kind.nameTaken(owner, name, 'take');
-    const createdAt = new Date().toISOString();
+    const createdAt = clock.timestamp();
     const rows = (tx: Tx): Promise<void> => kind.insertRow(tx, caller, owner, { ...wanted, createdAt });
     await kind.withRecords(owner, { action: 'take', name }, (records) =>
       this.changes.run([{ records, apply: () => kind.copy(caller, owner, wanted, signal), rows }]),

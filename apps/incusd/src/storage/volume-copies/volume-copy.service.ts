@@ -25,6 +25,7 @@ import type { CopySource, PoolSpec } from '@incus/drivers/storage/contract/specs
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import type { Caller } from '../../access/caller.js';
 import { demandVolumeFiles, demandVolumeRefresh } from '../../access/referenced-objects.js';
+import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
@@ -176,7 +177,7 @@ export class VolumeCopyService {
   ): Promise<void> {
     const { target, description, config } = plan;
     if (getStoragePool(tx, this.mounts.memberId(tx), target.pool).status !== 'Created') throw notFound('Storage pool not found');
-    const createdAt = plan.createdAt ?? new Date().toISOString();
+    const createdAt = plan.createdAt ?? clock.timestamp();
     await insertStorageVolume(tx, { ...target, nodeId: this.mounts.memberId(tx), description, createdAt, config });
     const { id: volumeId } = getStorageVolume(tx, target);
     for (const snapshot of snapshots) await insertVolumeSnapshot(tx, { ...snapshot, volumeId });

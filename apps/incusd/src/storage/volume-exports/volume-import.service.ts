@@ -27,6 +27,7 @@ import { copyDisk } from '@incus/drivers/disk/disk-content.js';
 import { diskBytesOf, type VolumeDisk } from '@incus/drivers/disk/disk-file.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, link } from '../../access/caller.js';
+import { clock } from '../../clock.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { stepProgress } from '../../operations/step-progress.js';
 import { Uploads, type UploadWork } from '../exports/uploads.js';
@@ -146,7 +147,7 @@ export class VolumeImportService {
     fill: (disk: VolumeDisk) => Promise<void>,
   ): Promise<void> {
     const key = this.store.readNow((view) => this.keyOf(view, caller, pool, name));
-    const volume = { ...key, ...content, description: '', createdAt: new Date().toISOString() };
+    const volume = { ...key, ...content, description: '', createdAt: clock.timestamp() };
     await this.locks.run(volume, async () => {
       this.requireFree(caller, volume);
       await this.make(caller, { volume, snapshots: [] }, signal, (to) =>
@@ -202,7 +203,7 @@ export class VolumeImportService {
     if (!isVolumeContentType(contentType)) throw invalid('Invalid volume content type name');
     const key = this.keyOf(view, caller, pool, name);
     if (findStorageVolume(view, key) !== undefined) throw conflict(`Volume ${quote(name)} already exists in pool ${quote(pool)}`);
-    const now = new Date().toISOString();
+    const now = clock.timestamp();
     const known = (config: ConfigMap): ConfigMap => knownConfig(driver, { type: 'custom', name: '', contentType }, config);
     this.mounts.requireKnownToMembers(known(described.config));
     return {

@@ -145,7 +145,7 @@ export class VolumeSinkService {
     };
     const rows = async (tx: Tx): Promise<void> => {
       const nodeId = this.mounts.memberId(tx);
-      const createdAt = new Date().toISOString();
+      const createdAt = clock.timestamp();
       await insertStorageVolume(tx, { ...target, nodeId, description: post.description, createdAt, config });
       const { id: volumeId } = getStorageVolume(tx, target);
       for (const snapshot of snapshots)

@@ -4,6 +4,7 @@ import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/
 import { socketIdsOf } from '@incus/db/repositories/instances/socket-ids.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
+import { clock } from '../../../clock.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import { StoreOf } from '../../../store.port.js';
 import { eventOf } from '../../core/instance-events.js';
@@ -53,7 +54,7 @@ export class StartRecords {
   ): Promise<void> {
     const map = idmapJson(this.idMaps.of(instance.type, instance.expandedConfig));
     await this.store.transaction(async (tx) => {
-      await touchInstance(tx, instance.id, new Date().toISOString());
+      await touchInstance(tx, instance.id, clock.timestamp());
       const keys = {
         'volatile.last_state.power': 'RUNNING',
         'volatile.idmap.current': map,

@@ -1,6 +1,7 @@
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import type { NewInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { DISK_SIZE_KEY, type MigratedSnapshot, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
+import { clock } from '../../../clock.js';
 import { offeredSnapshots } from '../../../storage/migration/negotiation.js';
 import { type Destination, staysStateful } from '../../core/arriving-state.js';
 
@@ -14,7 +15,7 @@ export const arrivingSnapshots = (
     const { [DISK_SIZE_KEY]: _diskBytes, ...config } = snapshot.config;
     return {
       name: snapshot.name,
-      createdAt: timeOf(snapshot.createdAtS) ?? new Date().toISOString(),
+      createdAt: timeOf(snapshot.createdAtS) ?? clock.timestamp(),
       expiresAt: timeOf(snapshot.expiresAtS),
       stateful: staysStateful(snapshot, destination),
       description: '',
