@@ -11,7 +11,10 @@ function makeDependent(world: World, instance: Instance, disk: string): void {
   const volume = get(world.volumes, key);
   requireThat(!isDependent(world, key), 'a volume that is not dependent yet');
   requireThat(canBeDependent(volume) && usersOf(world, key).length === 1, 'a local volume without snapshots and other users');
-  for (const snapshot of Object.keys(instance.snapshots)) volume.snapshots[snapshot] = volume.marker;
+  for (const [name, snapshot] of Object.entries(instance.snapshots)) {
+    volume.snapshots[name] ??= volume.marker;
+    if (snapshot.disks[disk] !== key) delete snapshot.dependents[disk];
+  }
   instance.dependents[disk] = true;
 }
 

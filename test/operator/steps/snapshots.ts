@@ -40,9 +40,9 @@ export function restoreInstance(place: Place, name: string): Step {
     effect(world) {
       const instance = instanceIn(world);
       const snapshot = structuredClone(get(instance.snapshots, name));
-      const present = Object.values(dependentsOf(world, instance));
+      const present = dependentsOf(world, instance);
       for (const disk of Object.keys(snapshot.dependents)) {
-        const volume = present.find((one) => volumeKey(one) === snapshot.disks[disk]);
+        const volume = present[disk];
         if (volume === undefined) delete snapshot.dependents[disk];
         else volume.marker = get(volume.snapshots, name);
       }

@@ -14,6 +14,7 @@ import { staysStateful } from '../core/arriving-state.js';
 import { devicesOfType, rootDisk } from '../core/device-selectors.js';
 import { missingVolatile } from '../devices/device-rules.js';
 import { adoptedConfig } from '../core/own-identity.js';
+import { followingDependents, withFurtherDisks } from '../../storage/core/dependent-rules.js';
 import { type ImportOverrides, withDevices } from './import-overrides.js';
 
 interface ProfileContent {
@@ -61,7 +62,9 @@ export function planRestore(backup: DescribedBackup, chosen: Chosen): Restored {
   const type = typeOf(backup);
   const own = withRootDisk(container, chosen);
   const { overrides } = chosen;
-  const devices = overrides ? withDevices(own, expand({ config: {}, devices: own }, chosen.profiles).devices, overrides) : own;
+  const after = overrides ? withDevices(own, expand({ config: {}, devices: own }, chosen.profiles).devices, overrides) : own;
+  const places = { before: own, after };
+  const devices = withFurtherDisks(places);
   const volatile = { uuid: chosen.uuid, cloudInitId: chosen.cloudInitId };
   const config = restoredConfig(type, container.config, volatile);
   const expanded = expand({ config, devices }, chosen.profiles);
@@ -90,7 +93,7 @@ export function planRestore(backup: DescribedBackup, chosen: Chosen): Restored {
       stateful: staysStateful(snapshot, { type, projectConfig: chosen.project.config }),
       description: snapshot.description,
       config: restoredConfig(type, adoptedConfig(snapshot.config, complete), volatile),
-      devices: withRootDisk(snapshot, chosen),
+      devices: followingDependents(withRootDisk(snapshot, chosen), places),
     })),
   };
 }

@@ -17,7 +17,7 @@ import { admitBelongings } from '@incus/db/repositories/instances/instance-moves
 import { admit } from '../admission/instance-admission.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
 import { planDependentMoves } from '../../storage/dependents/dependent-moves.js';
-import { refuseDependentDisks } from '../../storage/core/dependent-rules.js';
+import { refuseDependentDisks, withFurtherDisks } from '../../storage/core/dependent-rules.js';
 import type { VolumeMovePlan } from '../../storage/volume-copies/volume-move-planner.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
@@ -86,7 +86,10 @@ export function planRelocation(
     delete config[GROUP_KEY];
   const devices = withRoot(
     instance,
-    { ...instance.devices, ...dependentsIn(changes.pool, instance.devices), ...changes.devices },
+    withFurtherDisks({
+      before: instance.devices,
+      after: { ...instance.devices, ...dependentsIn(changes.pool, instance.devices), ...changes.devices },
+    }),
     changes,
     expand({ config: {}, devices: {} }, profiles).devices,
   );

@@ -1,8 +1,9 @@
 /** What a dependent volume may be, and what cannot be done to it without its instance. */
 import { invalid } from '@incus/base/fault.js';
-import { dependentDisks } from '@incus/api/devices/devices.js';
-import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { dependentDisks, isDependentDisk } from '@incus/api/devices/devices.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { isVolumeDisk, namesVolume, volumeNameOf, withVolume } from '@incus/db/repositories/admission/disk-volumes.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { findInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
@@ -41,4 +42,27 @@ const notAllowed = (what: string, { name }: StorageVolumeRecord): Error =>
 export function refuseDependentDisks(devices: DevicesMap, action: string, advice: string): void {
   const names = dependentDisks(devices).map(([name, { source = '' }]) => `${quote(source)} of disk ${quote(name)}`);
   if (names.length > 0) throw invalid(`An instance with dependent volumes (${names.join(', ')}) cannot ${action}. ${advice}`);
+}
+
+/** The devices of an instance, and those of its copy or of itself after a move. Their dependent disks say where each volume goes. */
+interface DependentPlaces {
+  readonly before: DevicesMap;
+  readonly after: DevicesMap;
+}
+
+/** The devices of a snapshot, with every disk that names a dependent volume following it. */
+export function followingDependents(devices: DevicesMap, { before, after }: DependentPlaces): DevicesMap {
+  const placeOf = (disk: ConfigMap) => ({ pool: disk['pool'] ?? '', name: volumeNameOf(disk) });
+  const follow = (device: ConfigMap): ConfigMap => {
+    const [owner] = dependentDisks(before).find(([, disk]) => namesVolume(device, placeOf(disk))) ?? [];
+    const moved = owner === undefined ? undefined : after[owner];
+    return moved === undefined || !isVolumeDisk(moved) ? device : withVolume(device, placeOf(moved));
+  };
+  return Object.fromEntries(Object.entries(devices).map(([name, device]) => [name, follow(device)]));
+}
+
+/** `after`, with every further disk of a dependent volume following it. */
+export function withFurtherDisks(places: DependentPlaces): DevicesMap {
+  const further = Object.entries(places.after).filter(([name]) => !isDependentDisk(places.before[name]));
+  return { ...places.after, ...followingDependents(Object.fromEntries(further), places) };
 }

@@ -1,22 +1,26 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict } from '@incus/base/fault.js';
+import { conflict, notFound } from '@incus/base/fault.js';
 import { type LockWait, Locks } from '@incus/base/locks.js';
-import type { VolumeKey } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { findVolumeById, type StorageVolumeRecord, type VolumeKey } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import type { Store } from '@incus/db/store/store.js';
 import { Journal } from '../../changes/journal.js';
 import { LOCK_TIMEOUT_MS, type LockDeadline, lockWait } from '../../changes/lock-wait.js';
 import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
 import { volumeSubject } from '../../changes/records.js';
 import { Recovery } from '../../changes/recovery.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
 import { nested } from '../core/nested.js';
 
-type Locked = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'>;
+/** With an ID it is a volume that exists. Without one it is only a name. */
+type Locked = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'> & Partial<Pick<StorageVolumeRecord, 'id' | 'nodeId'>>;
 
 export interface VolumeLockOptions extends LockDeadline {
   /** Names work that interrupts a backup or replication that reads the volume. Other work waits briefly, and is then refused. */
   readonly urgent?: string;
   /** The work does not change the volume's disk, and runs beside such a reader. */
   readonly onlyReads?: boolean;
-  /** The work deletes or releases the volume, so it also runs if an earlier change cannot be recovered. */
+  /** The work deletes or releases the volume, so it also runs if an earlier change cannot be recovered, or the row is gone. */
   readonly givesUp?: boolean;
 }
 
@@ -25,13 +29,18 @@ const keyOf = ({ pool, project, type, name }: Locked): string => [pool, project,
 const waitFor = ({ name }: Locked, deadline: LockDeadline): LockWait =>
   lockWait(deadline, () => conflict(`Volume "${name}" is busy with a backup or another operation`));
 
-/** Serializes the changes of a custom volume and its snapshots. Taking a lock recovers the volume's pending changes. */
+/**
+ * Serializes the changes of a custom volume and its snapshots. Taking a lock recovers the volume's pending changes, and fails if the volume
+ * was renamed, moved or deleted during the wait.
+ */
 @Injectable()
 export class VolumeLocks {
   private readonly locks = new Locks();
   private readonly nbdLocks = new Map<string, NbdLock>();
 
   constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(Journal) private readonly journal: Journal,
     @Inject(Recovery) private readonly recovery: Recovery,
   ) {}
@@ -41,6 +50,7 @@ export class VolumeLocks {
       await this.requireNoNbd(volume, options);
       const subjects = volume.type === 'custom' ? [volumeSubject(volume)] : [];
       await (options.givesUp === true ? this.recovery.ofSubjects(subjects) : this.recovery.beforeUse(...subjects));
+      if (options.givesUp !== true) this.requireInPlace(volume);
       return work();
     };
     return this.locks.run(keyOf(volume), locked, waitFor(volume, options));
@@ -77,5 +87,14 @@ export class VolumeLocks {
   async requireNoNbd(volume: Locked, { urgent, onlyReads = false }: VolumeLockOptions = {}): Promise<void> {
     const lock = this.nbdLocks.get(keyOf(volume));
     if (!onlyReads || lock?.reader === undefined) await lock?.requireReleased(urgent);
+  }
+
+  private requireInPlace(volume: Locked): void {
+    const { id } = volume;
+    if (id === undefined) return;
+    const now = this.store.readNow((view) => findVolumeById(view, id));
+    if (now === undefined || keyOf(now) !== keyOf(volume)) throw notFound('Storage pool volume not found');
+    if (now.nodeId !== volume.nodeId && now.nodeId !== this.thisMember.id)
+      throw conflict('The volume has moved to another cluster member. Retry');
   }
 }

@@ -1,8 +1,9 @@
+import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict } from '@incus/base/fault.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
 import { type Dependent, dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { VolumeKey } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
 import { VolumeLocks, type VolumeLockOptions } from '../custom-volumes/volume-locks.js';
@@ -27,19 +28,19 @@ export class DependentLocks {
     return this.store.readNow((view) => currentDependents(view, owner));
   }
 
-  hold<T>(owner: Owner, options: VolumeLockOptions, work: (dependents: readonly Dependent[]) => Promise<T>): Promise<T> {
-    const before = this.of(owner);
-    if (before.length === 0) return work([]);
-    const namesOf = (all: readonly Dependent[]): string => all.map(({ volume }) => `${volume.pool}/${volume.name}`).join();
-    const locked = (): Promise<T> => {
-      const now = this.of(owner);
-      if (namesOf(now) !== namesOf(before)) throw conflict('A dependent volume was renamed or moved during the request; try again');
-      return work(now);
-    };
-    return this.locks.runAll(
-      before.map(({ volume }) => volume),
-      locked,
-      options,
-    );
+  /** If a volume is renamed or moved during the wait, it locks the new names instead. */
+  async hold<T>(owner: Owner, options: VolumeLockOptions, work: (dependents: readonly Dependent[]) => Promise<T>): Promise<T> {
+    for (;;) {
+      const names = namesOf(this.of(owner));
+      const locked = async (): Promise<{ result: T } | undefined> => {
+        const now = this.of(owner);
+        return isDeepStrictEqual(namesOf(now), names) ? { result: await work(now) } : undefined;
+      };
+      const done = await this.locks.runAll(names, locked, options);
+      if (done !== undefined) return done.result;
+    }
   }
 }
+
+const namesOf = (dependents: readonly Dependent[]): Omit<VolumeKey, 'nodeId'>[] =>
+  dependents.map(({ volume: { pool, project, type, name } }) => ({ pool, project, type, name }));

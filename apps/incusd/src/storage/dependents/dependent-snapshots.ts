@@ -2,7 +2,10 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listInstanceSnapshots } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { dependentDisks } from '@incus/api/devices/devices.js';
+import { namesVolume } from '@incus/db/repositories/admission/disk-volumes.js';
+import { listInstanceSnapshots, setSnapshotDevices } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { type Dependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
 import {
   deleteVolumeSnapshot,
   findVolumeSnapshot,
@@ -81,7 +84,9 @@ export class DependentSnapshots {
   catchUp(owner: Owner, devices: readonly string[]): Promise<void> {
     return this.locks.hold(owner, { onlyReads: true }, async (dependents) => {
       const snapshots = this.store.readNow((view) => listInstanceSnapshots(view, owner.id));
-      for (const { volume } of dependents.filter(({ device }) => devices.includes(device)))
+      const adopted = dependents.filter(({ device }) => devices.includes(device));
+      if (snapshots.length > 0) await this.store.transaction(async (tx) => releaseFormerVolumes(tx, owner, adopted));
+      for (const { volume } of adopted)
         for (const { name, createdAt } of snapshots) {
           if (await this.kind.isOnDisk(volume, name)) continue;
           const apply = (undo: Undo): Promise<void> => this.createOne(volume, name, undo, new AbortController().signal);
@@ -100,6 +105,16 @@ export class DependentSnapshots {
   private async requireFree(volume: StorageVolumeRecord, name: string): Promise<void> {
     if (await this.kind.isOnDisk(volume, name))
       throw conflict(`Dependent volume ${quote(volume.name)} has a snapshot ${quote(name)} already. Delete it, or choose a different name`);
+  }
+}
+
+/** A restore finds a dependent volume by the name of its disk, and must not take a new volume for the one that the disk had then. */
+function releaseFormerVolumes(tx: Tx, owner: Owner, adopted: readonly Dependent[]): void {
+  for (const { id, devices } of listInstanceSnapshots(tx, owner.id)) {
+    const released = dependentDisks(devices)
+      .filter(([name, disk]) => adopted.some(({ device, volume }) => device === name && !namesVolume(disk, volume)))
+      .map(([name, disk]) => [name, withoutDependentKey(disk)] as const);
+    if (released.length > 0) setSnapshotDevices(tx, id, { ...devices, ...Object.fromEntries(released) });
   }
 }
 

@@ -251,3 +251,29 @@ test('the disk of a snapshot follows a dependent volume that moves to a differen
   await ok('POST', '/1.0/instances/c', { migration: true, pool: 'other', Devices: { data: { ...DISK, pool: 'other' } } });
   expect(await slice.ok('GET', '/1.0/instances/c/snapshots/s')).toMatchObject({ devices: { data: { pool: 'other' } } });
 });
+
+const SECOND = { type: 'disk', pool: 'pool', source: 'v/sub', path: '/second' };
+
+test('a second disk of a dependent volume follows it to a different pool', async () => {
+  await ok('PATCH', '/1.0/instances/c', { devices: { second: SECOND } });
+  await ok('POST', '/1.0/instances/c', { migration: true, pool: 'other' });
+  expect(await slice.ok('GET', '/1.0/instances/c')).toMatchObject({ devices: { second: { pool: 'other', source: 'v/sub' } } });
+});
+
+test('the disks and snapshots of a copy name its own dependent volume', async () => {
+  await ok('PATCH', '/1.0/instances/c', { devices: { second: SECOND } });
+  await ok('POST', '/1.0/instances', { name: 'd', source: { type: 'copy', source: 'c' }, devices: { data: { ...DISK, source: 'w' } } });
+  expect(await slice.ok('GET', '/1.0/instances/d')).toMatchObject({ devices: { second: { source: 'w/sub' } } });
+  expect(await slice.ok('GET', '/1.0/instances/d/snapshots/s')).toMatchObject({ devices: { data: { source: 'w' } } });
+});
+
+test('a restore does not roll back a volume that the dependent disk got after the snapshot', async () => {
+  await ok('POST', VOLUMES, { name: 'w' });
+  expect(await setDisk({ source: 'w' })).toBe('');
+  writeFileSync(file('default_w'), 'new');
+  expect(await restore('s')).toBe('');
+  expect((await slice.ok<Instance>('GET', '/1.0/instances/c')).devices['data']).toEqual({ ...DISK, dependent: undefined });
+  expect([read(), read('default_w')]).toEqual(['second', 'new']);
+  await ok('DELETE', '/1.0/instances/c');
+  for (const name of ['v', 'w']) await ok('DELETE', `${VOLUMES}/${name}`);
+});

@@ -138,7 +138,6 @@ export class VolumeSnapshotsService {
     const { driver, spec } = this.mounts.usable(named.pool);
     const found = await this.store.read((view) => this.findVolume(caller, view, named));
     const restore = async (volume: StorageVolumeRecord): Promise<void> => {
-      if (volume.nodeId !== found.nodeId) throw conflict('The volume has moved to another cluster member. Retry');
       await this.store.read((view) => requireRestorable(view, volume, name));
       const apply = (): Promise<void> => driver.snapshots.restore(spec, snapshotRef(volume, name), caller.signal);
       const rows = async (tx: Tx): Promise<void> => {

@@ -22,6 +22,7 @@ import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName }
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { copiedConfig, copiesSnapshots, type CopySource, findSource, sourceNameOf } from './copy-source.js';
 import { planDependentCopies } from '../../../storage/dependents/dependent-copies.js';
+import { withFurtherDisks } from '../../../storage/core/dependent-rules.js';
 import { reportOutdated } from '../../devices/device-rules.js';
 
 export interface CopyPlan extends NewInstancePlan {
@@ -62,7 +63,7 @@ export class CopyPlanner {
     const given = withTrustedVolatile(project, source.instance.type, { ...copied, ...post.config }, copied);
     const own = {
       config: withOwnIdentity(view, given),
-      devices: { ...from.devices, ...post.devices },
+      devices: withFurtherDisks({ before: from.devices, after: { ...from.devices, ...post.devices } }),
     };
     demandReferences(view, caller, project.name, { devices: own.devices, profiles: profileNames });
     const { type, architecture } = source.instance;

@@ -5,6 +5,7 @@ import { type Caller, link } from '../../../access/caller.js';
 import { demandInstanceFiles } from '../../../access/referenced-objects.js';
 import type { Operation } from '../../../operations/operation.js';
 import { OperationsService } from '../../../operations/operations.service.js';
+import { followingDependents } from '../../../storage/core/dependent-rules.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { rootDisk } from '../../core/device-selectors.js';
 import { adoptedConfig } from '../../core/own-identity.js';
@@ -60,12 +61,13 @@ export class InstanceCopyService {
     const source = this.copier.current(plan.source);
     const snapshots = copiesSnapshots(post, source) ? this.copier.snapshotsOf(source) : [];
     const what = { source, snapshots: snapshots.map(({ name }) => name), allowInconsistent: post.source.allow_inconsistent };
+    const places = { before: source.instance.devices, after: instance.devices };
     await this.writer.write(caller, plan, {
       copyOf: source.instance,
       snapshots: snapshots.map((snapshot) => ({
         ...snapshot,
         config: adoptedConfig(snapshot.config, instance.config),
-        devices: snapshotDevices(snapshot, plan.profiles, rootDisk(nics.expandedDevices)),
+        devices: followingDependents(snapshotDevices(snapshot, plan.profiles, rootDisk(nics.expandedDevices)), places),
       })),
       dependents: this.copier.dependents(caller, what, { ...instance, project: instance.project.name }, signal),
       makeVolume: (made) => this.copier.copy(caller, what, volume, plan.ownerUid, signal).then(made),
