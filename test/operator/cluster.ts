@@ -99,11 +99,14 @@ export class OperatedCluster {
     return observe(this.api(member), this.lists, this.markers);
   }
 
-  /** What the members have logged as errors or written to standard error since the last call. */
-  newErrors(): string[] {
+  /** What the members have logged as errors since then, or written to standard error since the last call. */
+  errorsSince(time: string): string[] {
     return MEMBERS.flatMap((member) => {
       const { log, output } = this.daemon(member);
-      const lines = [...log.split('\n').filter((line) => /"level":[56]0/.test(line)), ...output.split('\n')];
+      const lines = [
+        ...log.split('\n').filter((line) => (/"level":[56]0,"time":"([^"]+)/.exec(line)?.[1] ?? '') >= time),
+        ...output.split('\n'),
+      ];
       const unseen = lines.filter((line) => line !== '' && !this.reported.has(line));
       for (const line of unseen) this.reported.add(line);
       return unseen.slice(-5).map((line) => `${member} logged: ${line}`);

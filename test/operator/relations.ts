@@ -62,9 +62,17 @@ export function replaceProfile(instances: readonly Instance[], from: string, to:
   for (const instance of instances) instance.profiles = instance.profiles.map((name) => (name === from ? to : name));
 }
 
-/** An export or backup follows a profile until that is deleted. From then on it takes any profile of that name. */
-export const DELETED = ' (deleted)';
-export const profileNamesOf = ({ profiles }: Instance): string[] => profiles.map((profile) => profile.replace(DELETED, ''));
+/** An export or backup follows a profile until that is deleted. From then on it takes any profile with the name that it has saved. */
+export function followProfile(archive: Archive, from: string, to: string | null): void {
+  for (const { profiles, hints } of savedInstancesOf(archive)) {
+    const followed = (hints.followedProfiles ??= Object.fromEntries(profiles.map((name) => [name, name])));
+    for (const saved of profiles) if (followed[saved] === from) followed[saved] = to;
+  }
+}
+
+export const profileNamesOf = ({ profiles, hints }: Instance): string[] => [
+  ...new Set(profiles.map((saved) => hints.followedProfiles?.[saved] ?? saved)),
+];
 
 /** The devices of all instances and snapshots follow a volume or a network. */
 export function follow(world: World, kind: keyof Devices, from: string, to: string): void {

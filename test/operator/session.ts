@@ -18,7 +18,7 @@ const BUG = /internal (server )?error|unexpected error|SQLITE_|TypeError|invaria
 const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
 const UNKNOWN_OUTCOME = /may have succeeded|is not known|saved but not in effect/;
 /** The other command changed the object after the client had read it, or moved it after the request was routed. */
-const LOST_RACE = /ETag doesn't match|has moved to another member/;
+const LOST_RACE = /ETag doesn't match|interrupted by a request to|has moved to another member/;
 
 export interface Finding {
   /** A shorter script must end with the same one. */
@@ -39,7 +39,7 @@ export class Session {
   constructor(private readonly cluster: OperatedCluster) {}
 
   async run(action: Action): Promise<Finding | undefined> {
-    const before = this.state;
+    const [before, began] = [this.state, new Date().toISOString()];
     const members = Object.keys(before.world.members);
     // In a shortened script, a member may be missing that was there.
     const involved = [
@@ -54,7 +54,7 @@ export class Session {
       details: [
         ...ran.map(({ reply }) => (reply.status === 0 ? 'Succeeded' : reply.stderr.trim())),
         ...details,
-        ...this.cluster.newErrors(),
+        ...this.cluster.errorsSince(began),
       ],
     });
     try {

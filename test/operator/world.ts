@@ -41,6 +41,8 @@ export interface Hints {
   replicas?: string | undefined;
   /** `incus apply --prune` may delete it. */
   isApplied?: boolean;
+  /** Only in the archive: the present name of each saved profile, or null if it is deleted. */
+  followedProfiles?: Record<string, string | null>;
 }
 
 /** Of a volume or a bucket, or of an instance's root volume. */

@@ -1,6 +1,19 @@
 /** Backups in a repository. They hold neither snapshots nor the volumes of an instance. */
-import { isInService, putInstance, putVolume } from '../relations.js';
-import { add, get, type Instance, instanceKey, isEmpty, type Place, REPOSITORY, requireThat, take, type World } from '../world.js';
+import { dependentsOf, isInService, putInstance, putVolume } from '../relations.js';
+import {
+  add,
+  type Archive,
+  get,
+  type Instance,
+  instanceKey,
+  isEmpty,
+  type Place,
+  REPOSITORY,
+  requireThat,
+  take,
+  type Volume,
+  type World,
+} from '../world.js';
 import { copyOf } from './copies.js';
 import { lacksProfile, restored } from './exports.js';
 import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
@@ -8,6 +21,10 @@ import { type Choice, inProject, onMember, type Step, type StepKind } from './st
 const nameOfVolume = ({ project, pool, name }: Place): string => `${project}/${pool}/${name}`;
 const restoringTo = ({ pool, member, project }: Place): string => `--storage ${pool} --target ${member} --target-project ${project}`;
 const requireRepository = ({ repositories }: World): true => get(repositories, REPOSITORY);
+
+function backUpVolume(archive: Archive, volume: Volume): void {
+  archive.volumeBackups[nameOfVolume(volume)] = { ...volume, snapshots: {} };
+}
 
 const withRepository =
   (choose: StepKind['choose']) =>
@@ -68,6 +85,7 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
         effect(world, archive) {
           requireRepository(world);
           const instance = get(world.instances, key);
+          for (const volume of Object.values(dependentsOf(world, instance))) backUpVolume(archive, volume);
           // A dependent volume has a backup of its own, which must be restored first. The model does not do that.
           if (isEmpty(instance.dependents)) archive.instanceBackups[key] = copyOf(instance, { snapshots: {} });
           else delete archive.instanceBackups[key];
@@ -83,7 +101,7 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
         command: `backup create ${REPOSITORY} --volume ${place.pool}/${place.name} ${onMember(place)}`,
         effect(world, archive) {
           requireRepository(world);
-          archive.volumeBackups[nameOfVolume(place)] = { ...get(world.volumes, key), snapshots: {} };
+          backUpVolume(archive, get(world.volumes, key));
         },
       };
     }),

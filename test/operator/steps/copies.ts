@@ -6,7 +6,7 @@ import { inProject, type StepKind } from './step.js';
 
 /** A copy is a different instance: its devices lead to whatever has their names where it is. */
 export function copyOf(source: Instance, changes: Partial<Instance>): Instance {
-  const copy = structuredClone({ ...source, status: 'Stopped', ...changes });
+  const copy = structuredClone({ ...source, status: 'Stopped', hints: { replicas: source.hints.replicas }, ...changes });
   for (const { disks, nics } of [copy, ...Object.values(copy.snapshots)])
     for (const devices of [disks, nics]) for (const name of Object.keys(devices)) devices[name] = ANY;
   return copy;

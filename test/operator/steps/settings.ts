@@ -1,5 +1,5 @@
 /** Profiles and networks. */
-import { DELETED, follow, replaceProfile, savedInstancesOf } from '../relations.js';
+import { follow, followProfile, replaceProfile } from '../relations.js';
 import { add, get, requireThat, take } from '../world.js';
 import { inProject, type Step, type StepKind } from './step.js';
 
@@ -13,8 +13,7 @@ export const deleteProfile = (name: string): Step => ({
   effect(world, archive) {
     requireThat(!Object.values(world.instances).some(({ profiles }) => profiles.includes(name)), 'an unused profile');
     take(world.profiles, name);
-
-    replaceProfile(savedInstancesOf(archive), name, `${name}${DELETED}`);
+    followProfile(archive, name, null);
   },
 });
 
@@ -39,7 +38,8 @@ export const SETTING_STEPS: Record<string, StepKind> = {
         effect(world, archive) {
           add(world.profiles, to, get(world.profiles, from));
           take(world.profiles, from);
-          replaceProfile([...Object.values(world.instances), ...savedInstancesOf(archive)], from, to);
+          replaceProfile(Object.values(world.instances), from, to);
+          followProfile(archive, from, to);
         },
       };
     },

@@ -36,6 +36,7 @@ const QUERY = {
   'console?type': [text, '`log` (the default), or `vga` for a screenshot.'],
   'events?type': [text, 'Event types, separated by commas: `logging`, `operation`, `lifecycle`, `network-acl`.'],
   'x-departs': [flag, 'Between members: the target of this migration takes the volume, and the source then removes its files.'],
+  'x-force': [flag, 'Kills the instance first, if it runs.'],
   'x-audit?after': [integer, 'Only the entries after this ID.'],
   'x-audit?before': [integer, 'Only the entries before this ID.'],
   'x-operations?before': [text, 'Only the operations that ended before this time, in RFC 3339.'],

@@ -1,4 +1,4 @@
-import { Controller, Delete, Get, Inject, Post, Put } from '@nestjs/common';
+import { Controller, Get, Inject, Post, Put } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import {
   type InstancePost,
@@ -12,13 +12,10 @@ import { type Caller, link } from '../access/caller.js';
 import { filtered, listReply } from '../http/list.js';
 import { accepted, type Reply, sync, syncText } from '../http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
-import { OperationsService } from '../operations/operations.service.js';
-import { InstanceDeleteService } from './update/instance-delete.service.js';
 import { PowerOperations } from './lifecycle/power-operations.service.js';
 import { InstancePostService } from './migration/instance-post.service.js';
 import { etagOf, InstancesService } from './listing/instances.service.js';
 import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
-import { resourcesOf } from './core/instance-resources.js';
 
 @Controller('1.0/instances')
 export class InstancesController {
@@ -27,8 +24,6 @@ export class InstancesController {
     @Inject(PowerOperations) private readonly power: PowerOperations,
     @Inject(InstancePostService) private readonly posts: InstancePostService,
     @Inject(InstanceRebuildService) private readonly rebuilds: InstanceRebuildService,
-    @Inject(InstanceDeleteService) private readonly deletes: InstanceDeleteService,
-    @Inject(OperationsService) private readonly operations: OperationsService,
   ) {}
 
   @Get()
@@ -77,19 +72,6 @@ export class InstancesController {
     if (name.includes('/')) throw invalid('Invalid instance name');
     const record = await this.instances.record(caller, name);
     return accepted(await this.rebuilds.begin(caller, record, post));
-  }
-
-  @Delete(':name')
-  async remove(@CallerOf caller: Caller, @PathName('name') name: string): Promise<Reply> {
-    const record = await this.instances.record(caller, name);
-    this.deletes.check(record);
-    const operation = this.operations.begin(caller, {
-      description: 'Deleting instance',
-      project: record.project,
-      resources: resourcesOf(record),
-      run: () => this.deletes.remove(caller, record),
-    });
-    return accepted(operation);
   }
 }
 

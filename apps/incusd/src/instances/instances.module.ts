@@ -4,6 +4,8 @@ import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
 import { InstanceSummariesController } from './listing/instance-summaries.controller.js';
 import { InstanceSummaries } from './listing/instance-summaries.service.js';
 import { InstanceDevices } from './devices/instance-devices.js';
+import { InstanceDeleteController } from './instance-delete.controller.js';
+import { ForcedDeletes } from './update/forced-deletes.js';
 import { InstanceDeleteService } from './update/instance-delete.service.js';
 import { InstanceRenameService } from './update/instance-rename.service.js';
 import { InstanceUpdateService } from './update/instance-update.service.js';
@@ -174,6 +176,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
     RecoverController,
     RemoteInstancesController,
     InstancesController,
+    InstanceDeleteController,
     InstanceSummariesController,
     ImageUpdatesController,
     InstanceCreateController,
@@ -229,6 +232,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
     InstanceUpdateService,
     InstanceRenameService,
     InstanceDeleteService,
+    ForcedDeletes,
     LiveUpdate,
     InstanceCopyService,
     CopyPlanner,

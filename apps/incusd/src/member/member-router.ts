@@ -1,7 +1,7 @@
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { conflict, notFound } from '@incus/base/fault.js';
+import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
 import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { relayTcp } from '@incus/client/tcp-relay.js';
@@ -61,6 +61,8 @@ function remoteVolumeOf(view: View, project: string, pool: string, [, type, name
     name: splitSnapshotName(name).parent,
   });
 }
+
+const OPERATION_WAIT = /^\/1\.0\/operations\/[^/?]+\/wait/;
 
 /**
  * Passes requests on to the member they are about: the owner of an instance, the one that runs an operation, the one that
@@ -240,6 +242,8 @@ export class MemberRouter {
     const forwardNow = (): Promise<void> => this.forwardNow(request, response, node, caller);
     try {
       await this.clientOf(node).acrossRestart(request.url ?? '', forwardNow, () => !response.headersSent && !request.readableDidRead);
+    } catch (error) {
+      throw OPERATION_WAIT.test(request.url ?? '') ? faultFrom('The operation may have succeeded', error) : error;
     } finally {
       request.resume();
     }

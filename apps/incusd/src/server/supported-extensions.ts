@@ -452,7 +452,7 @@ export const supportedExtensions = (gate?: Pick<VersionGate, 'has'>): readonly s
     .filter((name) => !name.startsWith('storage_bucket') || gate?.has('storageBuckets') !== false)
     .filter((name) => !OF_WHOLE_CHANGES.includes(name) || gate?.has('wholeChanges') !== false);
 
-const OF_WHOLE_CHANGES: readonly string[] = ['x_refresh_config', 'x_volume_moves', 'x_backup_restore_overrides'];
+const OF_WHOLE_CHANGES: readonly string[] = ['x_refresh_config', 'x_volume_moves', 'x_backup_restore_overrides', 'x_force_delete'];
 
 const OF_BACKUPS: readonly string[] = ['backup_s3_upload', 'snapshot_manual_expiry', 'backup_override_config', 'direct_backup'];
 
@@ -623,6 +623,8 @@ const OWN: readonly string[] = [
   'x_volume_moves',
   // `config` and `devices` in the restore of a backup.
   'x_backup_restore_overrides',
+  // `x-force` in the query of an instance's deletion: it kills a running instance first.
+  'x_force_delete',
 ];
 
 const LIST: readonly string[] = [...API_EXTENSIONS.filter((name) => SUPPORTED.has(name)), ...LATER, ...OWN];

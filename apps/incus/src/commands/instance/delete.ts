@@ -58,9 +58,17 @@ async function checkExists({ client, remote, name }: Resource): Promise<void> {
  * @param evenProtected Lifts the instance's own protection first; for the second half of a move.
  */
 export async function deleteInstance(client: IncusClient, name: string, force: boolean, evenProtected = false): Promise<void> {
+  const failure = `Failed deleting instance ${quoted(name)} in project ${quoted(client.project || 'default')}`;
+  const send = async (query: Record<string, string>): Promise<void> => {
+    try {
+      await (await client.operation('DELETE', path`/1.0/instances/${name}`, undefined, { query })).wait();
+    } catch (error) {
+      throw new Error(`${failure}: ${messageOf(error)}`, { cause: error });
+    }
+  };
+  if (force && !evenProtected && (await client.hasExtension('x_force_delete'))) return send({ 'x-force': 'true' });
   const { value: instance } = await client.get<Instance>(path`/1.0/instances/${name}`);
   const isProtected = isTrue(instance.expanded_config?.['security.protection.delete']);
-  const failure = `Failed deleting instance ${quoted(name)} in project ${quoted(client.project || 'default')}`;
   if (instance.status_code !== 0 && instance.status_code !== StatusCode.Stopped) {
     if (!force) throw new Error('The instance is currently running, stop it first or pass --force');
     // The deletion would be refused after the stop.
@@ -68,16 +76,8 @@ export async function deleteInstance(client: IncusClient, name: string, force: b
     await stopForcefully(client, name);
     if (instance.ephemeral) return; // stopping it deleted it
   }
-  if (evenProtected && isProtected) {
-    await liftProtection(client, name);
-  }
-  try {
-    await (await client.operation('DELETE', path`/1.0/instances/${name}`)).wait();
-  } catch (error) {
-    throw new Error(`${failure}: ${messageOf(error)}`, {
-      cause: error,
-    });
-  }
+  if (evenProtected && isProtected) await liftProtection(client, name);
+  await send({});
 }
 
 async function stopForcefully(client: IncusClient, name: string): Promise<void> {

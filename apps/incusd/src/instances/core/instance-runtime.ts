@@ -9,6 +9,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
+import { RunningExports } from './running-exports.js';
 import type { Trial } from './trial.js';
 import { Journal } from '../../changes/journal.js';
 import { LOCK_TIMEOUT_MS, lockWait } from '../../changes/lock-wait.js';
@@ -41,11 +42,14 @@ export type Activity =
   | 'restore'
   | 'move'
   | 'export'
-  /** The daemon writes `backup.yaml` in the background. */
+  /** The daemon writes `backup.yaml` in the background, or begins an export. */
   | 'describe';
 
 /** These interrupt a backup or replication that reads the instance's disks, instead of being refused. */
 const URGENT: readonly Activity[] = ['start', 'restart', 'delete', 'move'];
+
+/** These replace or remove the files that an export reads. */
+const REPLACING: readonly Activity[] = ['restore', 'delete', 'move'];
 
 /**
  * Whether taking the lock recovers the instance's pending changes. A stop must work while the pool is silent. A start and a move
@@ -89,6 +93,7 @@ export class InstanceRuntime {
   leaseRenewed: (signal: AbortSignal) => Promise<void> = async () => undefined;
   /** Changed only while holding the instance's lock. */
   readonly trials = new Map<number, Trial>();
+  readonly exports = new RunningExports();
   private readonly listeners = new Set<(id: number) => void>();
 
   constructor(
@@ -129,7 +134,9 @@ export class InstanceRuntime {
       this.activities.set(id, activity);
       try {
         const held = this.nbdLocks.get(id);
-        if (held?.refused.includes(activity)) await held.lock.requireReleased(URGENT.includes(activity) ? activity : undefined);
+        const urgent = URGENT.includes(activity) ? activity : undefined;
+        if (held?.refused.includes(activity)) await held.lock.requireReleased(urgent);
+        if (REPLACING.includes(activity)) await this.exports.requireEnded(id, urgent);
         if (RECOVERS[activity] && !leavesFiles) await this.recover(id);
         return await work();
       } finally {

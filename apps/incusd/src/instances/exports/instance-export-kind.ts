@@ -70,8 +70,16 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
     return this.mounts.usable(this.specs.volumeOf(instance).pool).driver.backups !== undefined;
   }
 
-  async pack(given: InstanceRecord, order: PackOrder): Promise<void> {
-    const instance = await this.runtime.beforeUse(given);
+  async pack({ id }: InstanceRecord, order: PackOrder): Promise<void> {
+    const { packed } = await this.runtime.exclusive(id, 'describe', async () => {
+      await this.runtime.recover(id);
+      const instance = this.store.readNow((view) => this.owner(view, id));
+      return { packed: this.runtime.exports.run(instance, order.signal, (signal) => this.packAll(instance, { ...order, signal })) };
+    });
+    await packed;
+  }
+
+  private packAll(instance: InstanceRecord, order: PackOrder): Promise<void> {
     if (order.rootOnly === true) return this.packWith(instance, order, { described: [], trees: [] });
     return this.dependents.packing(instance, order.withSnapshots, (dependents) => this.packWith(instance, order, dependents));
   }

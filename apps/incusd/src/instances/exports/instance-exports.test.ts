@@ -1,6 +1,9 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { request } from 'node:http';
+import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
+import { finished } from 'node:stream/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Instance, InstanceFull } from '@incus/api/instances/instance.js';
 import type { InstanceBackup } from '@incus/api/instances/instance-backup.js';
@@ -251,3 +254,20 @@ test('the next daemon cleans up the backups that a crash left behind', async () 
   slice = await DaemonSlice.start(slice.dir);
   expect([await names(), files(), files('d'), files('dead')]).toEqual([['moved', 'whole'], ['moved', 'whole'], [], []]);
 });
+
+test('while a client reads an export, a restore and the deletion of a snapshot are refused, and a deletion breaks the export off', async () => {
+  writeFileSync(rootfs('c', 'large'), randomBytes(16 << 20));
+  const sent = request({
+    socketPath: join(slice.dir, 'unix.socket'),
+    method: 'POST',
+    path: '/1.0/instances/c/backups',
+    headers: { accept: 'application/octet-stream' },
+    agent: false,
+  });
+  const [stalled] = (await once(sent.end('{"compression_algorithm":"none"}'), 'response')) as [IncomingMessage];
+  expect(await done('PUT', '/1.0/instances/c', { restore: 's0' })).toContain('is being read by "export"');
+  expect(await done('DELETE', '/1.0/instances/c/snapshots/s0')).toContain('is being read by "export"');
+  expect(await done('POST', '/1.0/instances/c/snapshots', { name: 's1' })).toBe('');
+  expect(await done('DELETE', '/1.0/instances/c')).toBe('');
+  await expect(finished(stalled.resume())).rejects.toThrow('aborted');
+}, 40_000);

@@ -70,12 +70,17 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     return this.runtime.exclusive(id, 'snapshot', () => work(this.store.readNow((view) => this.owner(view, id))));
   }
 
-  withRecords(instance: InstanceRecord, change: SnapshotChange, work: (records: readonly JournalRecord[]) => Promise<void>): Promise<void> {
+  async withRecords(
+    instance: InstanceRecord,
+    change: SnapshotChange,
+    work: (records: readonly JournalRecord[]) => Promise<void>,
+  ): Promise<void> {
     const [volume, { name: snapshot, newName }] = [this.volume(instance), change];
     const own: JournalRecord =
       newName === undefined
         ? { kind: 'instance-snapshot', volume, snapshot }
         : { kind: 'instance-snapshot-rename', volume, snapshot, newName };
+    if (change.action !== 'take') await this.runtime.exports.requireEnded(instance.id);
     return this.volumes.dependents.during(instance, change, (others) => work([own, ...others]));
   }
 

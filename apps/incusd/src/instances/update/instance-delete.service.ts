@@ -39,12 +39,16 @@ export class InstanceDeleteService implements EphemeralRemover {
     refuseProtected(instance);
   }
 
-  /** @param stopsFirst The client stops the instance if it runs. @throws Fault as the deletion would */
+  /** As {@link check}, for an instance that is killed first. The stop deletes an ephemeral one, whatever protects it. */
+  checkForced(instance: InstanceRecord): void {
+    if (!instance.ephemeral || !this.runtime.isRunning(instance.id)) refuseProtected(instance);
+  }
+
+  /** @param stopsFirst The instance is killed if it runs. @throws Fault as the deletion would */
   async plan(caller: Caller, instance: InstanceRecord, stopsFirst: boolean): Promise<ChangeEffect[]> {
-    if (!stopsFirst) this.check(instance);
+    if (stopsFirst) this.checkForced(instance);
+    else this.check(instance);
     const isRunning = this.runtime.isRunning(instance.id);
-    // The stop deletes an ephemeral instance.
-    if (!isRunning || !instance.ephemeral) refuseProtected(instance);
     if (!isRunning) await this.foreign.check(rootVolumeOf(instance), { action: 'delete' });
     return [
       ...(isRunning ? [effect('stop', 'instance', instance.name)] : []),
@@ -53,19 +57,23 @@ export class InstanceDeleteService implements EphemeralRemover {
     ];
   }
 
-  async remove(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
-    await this.runtime.exclusive(instance.id, 'delete', async () => {
-      if (this.store.readNow((view) => findInstance(view, instance.project, instance.name))?.id !== instance.id)
-        throw new Fault('not-found', 'Instance not found');
-      this.check(instance);
-      await this.foreign.check(rootVolumeOf(instance), { action: 'delete' });
-      await this.removeNow(caller, instance);
-    });
+  remove(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
+    return this.runtime.exclusive(instance.id, 'delete', () => this.removeLocked(caller, instance));
+  }
+
+  /** Called while holding the instance's lock. */
+  async removeLocked(caller: Caller | undefined, given: InstanceRecord): Promise<void> {
+    const instance = this.store.readNow((view) => findInstance(view, given.project, given.name));
+    if (instance?.id !== given.id) throw new Fault('not-found', 'Instance not found');
+    this.check(instance);
+    await this.foreign.check(rootVolumeOf(instance), { action: 'delete' });
+    await this.removeNow(caller, instance);
   }
 
   /** Deletes an ephemeral instance. Called while holding its lock, or after it stopped by itself. */
   async removeAfterStop(caller: Caller | undefined, instance: InstanceRecord): Promise<void> {
     if (this.runtime.isRunning(instance.id)) return;
+    await this.runtime.exports.requireEnded(instance.id, 'delete');
     // An ephemeral instance has no client that could act on a refusal.
     await this.foreign.check(rootVolumeOf(instance), { action: 'delete', setsAside: true });
     await this.removeNow(caller, instance);

@@ -122,8 +122,8 @@ export class StreamedExports {
       this.events.lifecycle(exportEvent(caller, kind, 'retrieved', owner, '', context));
       const target = this.files.working();
       let written: Promise<void> | undefined;
-      const sink = async (chunks: AsyncIterable<Buffer>): Promise<void> => {
-        for await (const chunk of chunks) await (written = destination.write(chunk, signal));
+      const sink = async (chunks: AsyncIterable<Buffer>, packing = signal): Promise<void> => {
+        for await (const chunk of chunks) await (written = destination.write(chunk, packing));
       };
       const order = {
         withSnapshots: !wanted.withoutSnapshots,

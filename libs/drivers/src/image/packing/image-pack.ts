@@ -132,7 +132,7 @@ export interface PackFlow extends Pick<PackRequest, 'compression' | 'target' | '
   /** Entries of the archive that come before those of tar. */
   readonly before?: () => AsyncIterable<Buffer>;
   /** Takes the archive instead of `target`, which only squashfs then needs. The chunks also end if packing fails. */
-  readonly sink?: ((chunks: AsyncIterable<Buffer>) => Promise<void>) | undefined;
+  readonly sink?: ((chunks: AsyncIterable<Buffer>, signal?: AbortSignal) => Promise<void>) | undefined;
 }
 
 /**
@@ -142,7 +142,7 @@ export interface PackFlow extends Pick<PackRequest, 'compression' | 'target' | '
  * @throws Fault `invalid` for an unusable compression, `internal` when a program fails
  */
 export async function packTar(sources: readonly string[], flow: PackFlow): Promise<void> {
-  const { onProgress, ...silent } = flow;
+  const { onProgress, sink, ...silent } = flow;
   const compression = parseCompression(flow.compression);
   // The arguments may rename entries, but the names of extended headers would still reveal the host's paths.
   const tar = await startTar(sources, '.');
@@ -151,7 +151,7 @@ export async function packTar(sources: readonly string[], flow: PackFlow): Promi
     { ...tar, tolerated: 1 },
     compression,
     silent,
-    flow.sink === undefined ? writtenTo(onProgress) : passedTo(flow.sink, onProgress),
+    sink === undefined ? writtenTo(onProgress) : passedTo((chunks) => sink(chunks, flow.signal), onProgress),
   );
 }
 

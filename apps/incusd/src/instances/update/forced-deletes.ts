@@ -1,0 +1,42 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { demand } from '../../access/authorizer.js';
+import type { Caller } from '../../access/caller.js';
+import { StoreOf } from '../../store.port.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
+import { PowerQueue } from '../lifecycle/power-queue.js';
+import { InstanceDeleteService } from './instance-delete.service.js';
+
+/** Kills an instance if it runs, and deletes it. No other request gets between the two. */
+@Injectable()
+export class ForcedDeletes {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(PowerQueue) private readonly queue: PowerQueue,
+    @Inject(InstanceStopService) private readonly stops: InstanceStopService,
+    @Inject(InstanceDeleteService) private readonly deletes: InstanceDeleteService,
+  ) {}
+
+  /** @throws Fault before the operation is created */
+  check(caller: Caller, instance: InstanceRecord): void {
+    const { id, project, name } = instance;
+    if (this.runtime.isRunning(id)) demand(caller, 'can_update_state', { type: 'instance', project, name });
+    this.deletes.checkForced(instance);
+  }
+
+  remove(caller: Caller, given: InstanceRecord): Promise<void> {
+    const current = (): InstanceRecord | undefined => this.store.readNow((view) => findInstanceById(view, given.id));
+    return this.queue.run(given, { activity: 'delete', graceMs: 0, record: { caller, event: 'instance-stopped' } }, async () => {
+      if (this.runtime.isRunning(given.id)) {
+        const instance = await this.queue.current(given);
+        this.check(caller, instance);
+        await this.stops.stop(caller, instance, KILL);
+      }
+      // The stop deletes an ephemeral instance.
+      if (!given.ephemeral || current() !== undefined) await this.deletes.removeLocked(caller, given);
+    });
+  }
+}
