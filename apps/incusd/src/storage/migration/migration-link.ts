@@ -7,6 +7,7 @@ import {
   decodeHeader,
   encodeControl,
   encodeHeader,
+  isFailureReport,
   type MigrationControl,
   type MigrationHeader,
 } from '@incus/drivers/storage/transport/migration-messages.js';
@@ -113,13 +114,9 @@ export class MigrationLink {
 
   async receiveHeader(): Promise<MigrationHeader> {
     const message = await this.next();
-    // An error comes as a control message, which has no field 13 and none of the others that a header must have.
-    const header = decodeHeader(message);
-    if (header.indexHeaderVersion === 0 && header.rsyncFeatures === undefined && message.length > 2) {
-      const { success, message: said } = decodeControl(message);
-      if (!success && said !== '') throw new Fault('internal', said);
-    }
-    return header;
+    // A side that fails before its header sends a control message instead.
+    if (isFailureReport(message)) throw new Fault('internal', decodeControl(message).message);
+    return decodeHeader(message);
   }
 
   /** The other side's next report. @throws Fault only when the link ends before */

@@ -5,10 +5,12 @@ import {
   decodeHeader,
   encodeControl,
   encodeHeader,
+  isFailureReport,
   matchTypes,
   type MigrationHeader,
   typesInHeader,
 } from './migration-messages.js';
+import { encodeMessage } from './migration-protobuf.js';
 import { diskType } from './volume-transfer.js';
 
 const RSYNC = { method: 'rsync', features: ['xattrs', 'delete', 'compress', 'bidirectional'] } as const;
@@ -105,4 +107,9 @@ describe('types', () => {
   test('of streams are not used for a refresh without snapshot IDs', () => {
     expect(matchTypes({ ...header, btrfsFeatures: ['migration_header'] }, [BTRFS, RSYNC])).toEqual([RSYNC]);
   });
+});
+
+test('a control message with an error is told apart from a header', () => {
+  expect(isFailureReport(encodeControl({ success: false, message: 'The source failed' }))).toBe(true);
+  expect(isFailureReport(encodeMessage('Header', { fs: 0, criu: 0, idmap: [], snapshotNames: ['s'], snapshots: [] }))).toBe(false);
 });

@@ -165,3 +165,9 @@ export function decodeControl(bytes: Buffer): MigrationControl {
   const { success = false, message = '' } = decodeMessage('Control', bytes);
   return { success, message };
 }
+
+/** `success` is false, and field 2 is a string. In a header that field is a number, so no header begins like this. */
+const FAILURE_START = Buffer.from([0x08, 0x00, 0x12]);
+
+/** Whether a message is a control message with an error, rather than a header. */
+export const isFailureReport = (bytes: Buffer): boolean => FAILURE_START.equals(bytes.subarray(0, FAILURE_START.length));
