@@ -354,7 +354,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.submit();
     await rename(ODD_NAME);
     await admin.choose('More actions', 'Delete');
-    await admin.sees('its 1 snapshot');
+    await admin.sees(/Delete snapshot .*snap0/);
     await admin.fill(`Type ${ODD_NAME} to confirm`, ODD_NAME);
     await admin.submit();
     expect(read('/1.0/storage-pools/local/volumes/custom?recursion=1')).toMatchObject([{ name: 'data', location: 'm3' }]);

@@ -234,6 +234,7 @@ withBrowser('instances in the console', () => {
     await admin.go('/instances/web');
     await admin.choose('More actions', 'Move');
     await admin.select('Member', 'm3');
+    await admin.sees('Stop instance web');
     await admin.inspect('instance-move');
     await admin.submit();
     expect(ok('list', '^web$', '--format=csv', '--columns=sL')).toBe('RUNNING,m3');
@@ -244,10 +245,13 @@ withBrowser('instances in the console', () => {
   });
 
   test('deleting names what is lost, and needs the name', async () => {
+    ok('storage', 'volume', 'create', 'local', 'ledger', `--target=${ok('list', '^db2$', '--format=csv', '--columns=L')}`);
+    ok('config', 'device', 'add', 'db2', 'data', 'disk', 'pool=local', 'source=ledger', 'path=/data', 'dependent=true');
     await admin.go('/instances/db2');
     await admin.choose('More actions', 'Delete');
-    await admin.sees('its 1 snapshot');
-    await admin.sees('its 1 backup');
+    await admin.sees('Delete snapshot db2/before');
+    await admin.sees('Delete export db2/backup0');
+    await admin.sees('Delete volume local/ledger');
     expect(await admin.dialog.getByRole('button', { name: 'Delete' }).isDisabled()).toBe(true);
     await admin.fill('Type db2 to confirm', 'db2');
     await admin.inspect('instance-delete');
@@ -259,9 +263,9 @@ withBrowser('instances in the console', () => {
   test('a protected instance is refused before its name is asked for', async () => {
     ok('config', 'set', 'web', 'security.protection.delete=true');
     await admin.choose('Actions for web', 'Delete');
-    await admin.sees('web is protected');
+    await admin.sees(/refuses this for web: .*protected/);
     expect(await admin.dialog.getByRole('textbox').count()).toBe(0);
-    await admin.click('Done');
+    await admin.click('Cancel');
     ok('config', 'unset', 'web', 'security.protection.delete');
     expect(status('web')).toBe('RUNNING');
   });

@@ -126,19 +126,31 @@ export function FormDialog({
   );
 }
 
-interface ConfirmDialogProps extends Omit<FormDialogProps, 'children' | 'isDanger'> {
-  /** What will be lost, one thing each. Entries that are false are left out. */
-  readonly loses: readonly ReactNode[];
+export interface TypedDialogProps extends FormDialogProps {
   /** For the loss of data: a word that the user must type, usually the name. */
   readonly typed?: string | undefined;
+}
+
+export function TypedDialog({ typed, isIncomplete, children, ...form }: TypedDialogProps): ReactNode {
+  const [answer, setAnswer] = useState('');
+  return (
+    <FormDialog {...form} isIncomplete={isIncomplete || (typed !== undefined && answer.trim() !== typed)}>
+      {children}
+      {typed !== undefined && <TextField label={`Type ${typed} to confirm`} value={answer} onChange={setAnswer} autoFocus />}
+    </FormDialog>
+  );
+}
+
+interface ConfirmDialogProps extends Omit<TypedDialogProps, 'children' | 'isDanger'> {
+  /** What will be lost, one thing each. Entries that are false are left out. */
+  readonly loses: readonly ReactNode[];
   readonly children?: ReactNode;
 }
 
 /** Asks before a destructive action, and names what will be lost. */
-export function ConfirmDialog({ loses, typed, isIncomplete, children, ...form }: ConfirmDialogProps): ReactNode {
-  const [answer, setAnswer] = useState('');
+export function ConfirmDialog({ loses, children, ...form }: ConfirmDialogProps): ReactNode {
   return (
-    <FormDialog {...form} isDanger isIncomplete={isIncomplete || (typed !== undefined && answer.trim() !== typed)}>
+    <TypedDialog {...form} isDanger>
       <div className="losses">
         <p>You will lose:</p>
         <ul>
@@ -148,8 +160,7 @@ export function ConfirmDialog({ loses, typed, isIncomplete, children, ...form }:
         </ul>
       </div>
       {children}
-      {typed !== undefined && <TextField label={`Type ${typed} to confirm`} value={answer} onChange={setAnswer} autoFocus />}
-    </FormDialog>
+    </TypedDialog>
   );
 }
 

@@ -5,6 +5,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { appendQuery, path, type Query } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
 import type { InstanceName } from '../../api/instance-summaries.js';
+import type { PlanRequest } from '../../api/plans.js';
 import { request } from '../../api/requests.js';
 
 /** What the actions need to know of an instance. */
@@ -16,6 +17,12 @@ export interface InstanceHead extends InstanceName {
 /** @param rest Such as `/state`, already escaped. */
 export const instanceUrl = ({ project, name }: InstanceName, rest = '', query: Query = {}): string =>
   appendQuery(`${path`/1.0/instances/${name}`}${rest}`, { ...query, project });
+
+export const planOf = (instance: InstanceName, body: PlanRequest['body'], query: Query = {}): PlanRequest => ({
+  name: instance.name,
+  url: instanceUrl(instance, '/x-plan', query),
+  body,
+});
 
 export const instancePage = ({ project, name }: InstanceName, tab = ''): string =>
   appendQuery(`${path`/instances/${name}`}${tab && `/${tab}`}`, { project });
@@ -52,13 +59,12 @@ export const POWER = {
 export const power = (instance: InstanceName, { body }: PowerAction): Promise<unknown> =>
   request('PUT', instanceUrl(instance, '/state'), body);
 
-export const PROTECTION = 'security.protection.delete';
-export const isProtected = ({ expanded_config }: Instance): boolean => isTrue(expanded_config?.[PROTECTION]);
+const PROTECTION = 'security.protection.delete';
 
 export async function deleteInstance(name: InstanceName): Promise<void> {
   const { value: instance } = await client.get<Instance>(instanceUrl(name));
   // The server would refuse only after the forced stop.
-  if (isProtected(instance)) throw new Error(`It is protected by ${PROTECTION}`);
+  if (isTrue(instance.expanded_config?.[PROTECTION])) throw new Error(`It is protected by ${PROTECTION}`);
   const isStopped = instance.status === 'Stopped';
   if (!isStopped) await power(instance, POWER.kill);
   // The server deletes an ephemeral instance when it stops.

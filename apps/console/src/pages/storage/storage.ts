@@ -4,6 +4,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { byteSizeError, parseByteSize } from '@incus/api/values/units.js';
 import { appendQuery, path, type Query } from '@incus/client/calls.js';
+import type { PlanRequest } from '../../api/plans.js';
 import { flag, incus, projectFlag, type Word } from '../../text/commands.js';
 
 /** Only callers who may see secrets get the configuration. */
@@ -28,6 +29,12 @@ export const volumesUrl = ({ project, pool, target }: Omit<VolumeName, 'name'>, 
 
 export const volumeUrl = (volume: VolumeName, rest = '', query: Query = {}): string =>
   volumesUrl(volume, `${path`/${volume.name}`}${rest}`, query);
+
+export const volumePlan = (volume: VolumeName, body: PlanRequest['body']): PlanRequest => ({
+  name: volume.name,
+  url: volumeUrl(volume, '/x-plan'),
+  body,
+});
 
 export const volumePage = ({ pool, name, target }: VolumeName): string => appendQuery(path`/storage/${pool}/volumes/${name}`, { target });
 

@@ -6,11 +6,12 @@ import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
 import { type May, useMay, useProjectUrl, useSession } from '../../api/session.js';
 import { ObjectEditor } from '../../editor/object-editor.js';
-import { countOf, formatBytes } from '../../text/format.js';
-import { ConfirmDialog, RenameDialog } from '../../ui/dialog.js';
+import { formatBytes } from '../../text/format.js';
+import { RenameDialog } from '../../ui/dialog.js';
 import { Link } from '../../ui/link.js';
 import { Loaded, Problem } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
+import { PlanDialog } from '../../ui/plan-dialog.js';
 import { Badge, Facts, Meter, Time } from '../../ui/values.js';
 import { OwnerBackups } from '../backups/owner-backups.js';
 import { Inherited } from '../objects/inherited.js';
@@ -26,6 +27,7 @@ import {
   volumeCommand,
   type VolumeName,
   volumePage,
+  volumePlan,
   volumeUrl,
 } from './storage.js';
 import { Attachments } from './volume-attachments.js';
@@ -143,26 +145,19 @@ function Configuration({ at, isReadOnly }: { readonly at: VolumeName; readonly i
 
 function DeleteVolume({ at, volume }: VolumeProps): ReactNode {
   const navigate = useNavigate();
-  const snapshots = useApi<string[]>(volumeUrl(at, '/snapshots'), { refresh: 'actions' }).data;
-  const backups = useApi<string[]>(volumeUrl(at, '/backups'), { refresh: 'actions' }).data;
   if (volume.used_by.length > 0)
     return (
       <InUse name={at.name} urls={volume.used_by}>
         To delete the volume, first detach it.
       </InUse>
     );
-  const isCounted = snapshots !== undefined && backups !== undefined;
   return (
-    <ConfirmDialog
-      title={`Delete ${at.name}`}
+    <PlanDialog
+      title={`Delete ${at.name}${at.target === undefined ? '' : ` on ${at.target}`}`}
       submitLabel="Delete"
+      isDanger
       typed={at.name}
-      loses={[
-        `all data in ${at.name}${at.target === undefined ? '' : ` on ${at.target}`}`,
-        !isCounted && 'its snapshots and the backups that are stored on the server',
-        isCounted && snapshots.length > 0 && `its ${countOf(snapshots.length, 'snapshot')}`,
-        isCounted && backups.length > 0 && `its ${countOf(backups.length, 'backup')} on the server`,
-      ]}
+      plans={[volumePlan(at, { action: 'delete' })]}
       command={volumeCommand('delete', at)}
       onSubmit={async () => {
         await request('DELETE', volumeUrl(at));

@@ -12,9 +12,10 @@ import { TextField } from '../../ui/fields.js';
 import { Menu, type MenuEntry } from '../../ui/menu.js';
 import { Empty, Loaded } from '../../ui/notice.js';
 import { Card } from '../../ui/page.js';
+import { PlanDialog } from '../../ui/plan-dialog.js';
 import { Table } from '../../ui/table.js';
 import { Badge, Time } from '../../ui/values.js';
-import { volumeCommand, type VolumeName, volumeUrl } from './storage.js';
+import { volumeCommand, type VolumeName, volumePlan, volumeUrl } from './storage.js';
 
 interface SnapshotsProps {
   readonly at: VolumeName;
@@ -67,15 +68,16 @@ export function VolumeSnapshots({ at, volume, may }: SnapshotsProps): ReactNode 
 function entriesFor({ name, created_at: taken }: StorageVolumeSnapshot, at: VolumeName, may: May): (MenuEntry | false)[] {
   const url = volumeUrl(at, path`/snapshots/${name}`);
   const restore = (
-    <ConfirmDialog
+    <PlanDialog
       title={`Restore ${at.name} to ${name}`}
       submitLabel="Restore"
-      loses={[`all changes to the data in ${at.name} since ${formatTime(taken)}`]}
+      isDanger
+      plans={[volumePlan(at, { action: 'restore', snapshot: name })]}
       command={volumeCommand(['snapshot', 'restore'], at, name)}
       onSubmit={() => request('PUT', volumeUrl(at), { restore: name })}
     >
-      <p className="muted">Instances that use the volume must be stopped.</p>
-    </ConfirmDialog>
+      <p>You will lose all changes to its data since {formatTime(taken)}.</p>
+    </PlanDialog>
   );
   const rename = (
     <RenameDialog

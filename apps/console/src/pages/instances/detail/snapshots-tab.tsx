@@ -14,9 +14,10 @@ import { ManualLink } from '../../../ui/link.js';
 import { Menu, type MenuEntry } from '../../../ui/menu.js';
 import { Empty, Loaded } from '../../../ui/notice.js';
 import { Card } from '../../../ui/page.js';
+import { PlanDialog } from '../../../ui/plan-dialog.js';
 import { Table } from '../../../ui/table.js';
 import { Badge, None, Time } from '../../../ui/values.js';
-import { instanceUrl, isRunning } from '../power.js';
+import { instanceUrl, isRunning, planOf } from '../power.js';
 import { daysFromNow, EXPIRIES, type TabProps } from './tab.js';
 import { CopyInstance, PublishInstance } from './transfer-dialogs.js';
 
@@ -118,20 +119,19 @@ function entriesFor(snapshot: InstanceSnapshot, { instance, may }: TabProps): (M
 function RestoreSnapshot({ instance, snapshot }: { readonly instance: Instance; readonly snapshot: InstanceSnapshot }): ReactNode {
   const [stateful, setStateful] = useState(false);
   return (
-    <ConfirmDialog
+    <PlanDialog
       title={`Restore ${instance.name} to ${snapshot.name}`}
       submitLabel="Restore"
-      loses={[
-        `all changes to its files and configuration since ${formatTime(snapshot.created_at)}`,
-        isRunning(instance) && 'its running processes: the instance restarts',
-      ]}
+      isDanger
+      plans={[planOf(instance, { action: 'restore', snapshot: snapshot.name, stateful })]}
       command={incus('snapshot', 'restore', instance.name, snapshot.name, stateful && '--stateful', projectFlag(instance.project))}
       onSubmit={(onProgress) => request('PUT', instanceUrl(instance), { restore: snapshot.name, stateful }, { onProgress })}
     >
+      <p>You will lose all changes to its files and configuration since {formatTime(snapshot.created_at)}.</p>
       {snapshot.stateful && (
         <Checkbox label="Restore the memory too" hint="The VM then runs on from that moment." value={stateful} onChange={setStateful} />
       )}
-    </ConfirmDialog>
+    </PlanDialog>
   );
 }
 

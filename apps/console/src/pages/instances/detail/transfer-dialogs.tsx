@@ -13,7 +13,8 @@ import { entityOf } from '../../../text/entities.js';
 import { FormDialog } from '../../../ui/dialog.js';
 import { Checkbox, Select, TextField } from '../../../ui/fields.js';
 import { Notice } from '../../../ui/notice.js';
-import { instancePage, instanceUrl } from '../power.js';
+import { PlanDialog } from '../../../ui/plan-dialog.js';
+import { instancePage, instanceUrl, planOf } from '../power.js';
 
 interface Props {
   readonly instance: Instance;
@@ -35,20 +36,20 @@ export function MoveInstance({ instance }: Props): ReactNode {
   // The server stops and starts an instance itself only for a move to another member.
   const restarts = runs && !live && to.member !== '' && to.project === '' && !instance.ephemeral;
   const isChosen = Object.values(to).some((value) => value !== '');
-  const mustStop = runs && !live && !restarts && isChosen;
+  const body = { name, migration: true, live, pool: to.pool, project: to.project };
+  const query = { target: to.member || undefined };
 
   const move = async (onProgress: Progress): Promise<void> => {
-    const body = { name, migration: true, live, pool: to.pool, project: to.project };
-    await request('POST', instanceUrl(instance, '', { target: to.member || undefined }), body, { onProgress });
+    await request('POST', instanceUrl(instance, '', query), body, { onProgress });
     notify(`Moved ${name}`);
     if (to.project !== '') navigate(instancePage({ project: to.project, name }));
   };
   const stays = (current: string | undefined) => ({ value: '', label: `${current ?? ''} (stays)` });
   return (
-    <FormDialog
+    <PlanDialog
       title={`Move ${name}`}
       submitLabel={restarts ? 'Stop, move and start' : 'Move'}
-      isIncomplete={!isChosen || mustStop}
+      plans={isChosen ? [planOf(instance, { action: 'move', move: body }, query)] : []}
       command={incus(
         'move',
         name,
@@ -88,13 +89,7 @@ export function MoveInstance({ instance }: Props): ReactNode {
         options={[stays(project), ...projects.filter((other) => other !== project)]}
       />
       {live && <Notice>The VM keeps running during the move (live migration).</Notice>}
-      {restarts && <Notice tone="warning">It is shut down for the move, and started again afterwards.</Notice>}
-      {mustStop && (
-        <Notice tone="warning">
-          {instance.ephemeral ? 'It would have to stop, and that deletes an ephemeral instance.' : 'Stop the instance first.'}
-        </Notice>
-      )}
-    </FormDialog>
+    </PlanDialog>
   );
 }
 

@@ -1,0 +1,55 @@
+import type { ReactNode } from 'react';
+import { type PlanAnswer, type PlanRequest, usePlans } from '../api/plans.js';
+import { sentenceOf } from '../text/format.js';
+import { TypedDialog, type TypedDialogProps } from './dialog.js';
+import { Notice } from './notice.js';
+
+interface PlanDialogProps extends Omit<TypedDialogProps, 'children' | 'isIncomplete'> {
+  /** One for each object. Empty while the form is incomplete. */
+  readonly plans: readonly PlanRequest[];
+  readonly children?: ReactNode;
+}
+
+/** Asks before a deletion, move or restore, and shows the server's plan. It cannot be submitted if the server would refuse every object. */
+export function PlanDialog({ plans, typed, children, ...form }: PlanDialogProps): ReactNode {
+  const answers = usePlans(plans);
+  const isRefused = answers?.every(({ kind }) => kind === 'refused') === true;
+  return (
+    <TypedDialog {...form} typed={isRefused ? undefined : typed} isIncomplete={answers === undefined || isRefused}>
+      {children}
+      {answers === undefined ? (
+        <p className="muted">Asking the server for its plan…</p>
+      ) : (
+        <Plan answers={answers} isDanger={form.isDanger} />
+      )}
+    </TypedDialog>
+  );
+}
+
+function Plan({ answers, isDanger }: { readonly answers: readonly PlanAnswer[]; readonly isDanger: boolean | undefined }): ReactNode {
+  const effects = answers.flatMap((answer) => (answer.kind === 'planned' ? answer.effects : []));
+  const problems = answers.flatMap((answer) => (answer.kind === 'planned' ? [] : [answer]));
+  return (
+    <>
+      {problems.map(({ kind, name, reason }, index) => (
+        <Notice key={index} tone={kind === 'refused' ? 'bad' : 'warning'}>
+          {kind === 'refused' ? `The server refuses this for ${name}` : `The server cannot tell what this does to ${name} and its data`}:{' '}
+          {reason}
+        </Notice>
+      ))}
+      {effects.length > 0 && (
+        <div className={isDanger ? 'losses' : 'losses harmless'} role="group" aria-label="Plan">
+          <p>The server will:</p>
+          <ul>
+            {effects.map(({ effect, kind, name, detail }, index) => (
+              <li key={index}>
+                {sentenceOf(effect)} {kind} <strong>{name}</strong>
+                {detail !== '' && ` (${detail})`}
+              </li>
+            ))}
+          </ul>
+        </div>
+      )}
+    </>
+  );
+}
