@@ -3,9 +3,11 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { until } from '../fixtures/until.js';
 import { enableCluster } from '../fixtures/log-engine.js';
+import { type Answer, Api } from '../harness/daemons/api-call.js';
 
 /**
  * Claim: an instance is whole on exactly one member, and its row says on which, whenever a daemon is killed while the instance
@@ -65,6 +67,38 @@ afterAll(async () => {
 const folderOf = (index: number): string => join(member(index).dir, 'storage-pools/pool/containers/c1');
 const holders = (): number[] => [0, 1].filter((index) => existsSync(folderOf(index)));
 const location = (): string => member(2).incus(['list', 'c1', '--format', 'csv', '--columns', 'L']).stdout.trim();
+
+test('requests that wait for an instance during its move continue on the new member, after its start there', async () => {
+  member(0).ok(['init', '--empty', 'busy', '--target', 'm1']);
+  member(0).ok(['start', 'busy']);
+  const api = new Api(join(member(0).dir, 'unix.socket'));
+  const errorOf = async ({ operation, error }: Answer): Promise<string> =>
+    operation === '' ? error : (await api.call('GET', `/1.0/operations/${operation}/wait`)).error;
+  const url = '/1.0/instances/busy';
+  const copyOn = (target: string): Promise<Answer> =>
+    api.call('POST', `/1.0/instances?target=${target}`, { body: { name: `on-${target}`, source: { type: 'copy', source: 'busy' } } });
+  const outcomes: Promise<string>[] = [];
+  const send = async (request: Promise<Answer>): Promise<void> => void outcomes.push(errorOf(await request));
+  // The move holds the lock until its target resumes.
+  process.kill(member(1).pid, 'SIGSTOP');
+  try {
+    await send(api.call('POST', `${url}?target=m2`, { body: { migration: true, live: false } }));
+    await until(async () => (await api.get<Instance>(url)).status === 'Stopped', 5000, 'the stop for the move');
+    outcomes.push(api.call('PATCH', url, { body: { config: { 'user.note': 'late' } } }).then(errorOf));
+    await send(api.call('POST', `${url}/snapshots`, { body: { name: 'late' } }));
+    for (const target of ['m1', 'm3']) await send(copyOn(target));
+  } finally {
+    process.kill(member(1).pid, 'SIGCONT');
+  }
+  const errors = await Promise.all(outcomes);
+  api.close();
+  expect(errors).toEqual(['', '', '', '', '']);
+  const listed = member(2).ok(['list', '--format', 'csv', '--columns', 'nsL']);
+  expect(listed.trim().split('\n')).toEqual(['busy,RUNNING,m2', 'on-m1,STOPPED,m1', 'on-m3,STOPPED,m3']);
+  expect(member(2).ok(['config', 'get', 'busy', 'user.note']).trim()).toBe('late');
+  expect(member(2).ok(['snapshot', 'list', 'busy', '--format', 'csv'])).toMatch(/^late,/);
+  member(2).ok(['delete', '--force', 'busy', 'on-m1', 'on-m3']);
+}, 120_000);
 
 test('a daemon killed in a move leaves the instance whole on one member', async () => {
   member(2).ok(['init', '--empty', 'c1', '--target', 'm1']);

@@ -15,6 +15,7 @@ import { Logins } from './identity/logins.js';
 import type { Handlers } from './http/listeners.js';
 import { isTrustedProxy } from './http/proxy-protocol.js';
 import { type Answered, createHttpApp, type HttpApp } from './http/server.js';
+import { RepeatedRequests } from './http/repeated-requests.js';
 import { Upgrades } from './http/upgrades.js';
 import { listenToLog } from './log.js';
 import { FailureDetector } from './member/failure-detector.js';
@@ -82,6 +83,7 @@ export async function createApplication(base: Base): Promise<Application> {
     ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer, fullDisk, traffic },
     memberName: () => (thisMember.isClustered ? thisMember.name : undefined),
     credentials: logins,
+    repeated: new RepeatedRequests(store, thisMember, peers),
   });
   const routing = (request: never, response: never): void => {
     measured().noteWork();

@@ -1,5 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { pathEscape, queryEscape } from '@incus/api/values/go-url.js';
 import type { Authorizer, Claims, ScriptletLimit } from './engines.js';
 
@@ -52,6 +53,11 @@ export interface Caller {
   readonly scriptlet?: ScriptletLimit | undefined;
   /** Adds a warning to the reply. Does nothing once the reply is sent. */
   readonly warn?: (text: string) => void;
+  /**
+   * For an operation whose instance has moved away: runs the request again on the new member.
+   * @returns The finished operation of that member. @throws The given error if it has a different cause
+   */
+  readonly repeat?: (error: unknown, signal: AbortSignal) => Promise<Operation>;
 }
 
 export const isTrusted = (caller: Caller): boolean => caller.identity.kind !== 'anonymous';

@@ -11,7 +11,9 @@ const BODY_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The JSON body of a route that reads its body itself. @throws Fault `invalid`, `too-large` */
 export async function readJson(request: FastifyRequest, bytesMax = BODY_BYTES_MAX): Promise<unknown> {
-  return requireBody(await receiveJson((request.body ?? []) as AsyncIterable<Buffer>, bytesMax));
+  // It replaces the stream, so that the request can be repeated.
+  request.body = await receiveJson((request.body ?? []) as AsyncIterable<Buffer>, bytesMax);
+  return requireBody(request.body);
 }
 
 /** A JSON body, undefined for an empty one. @throws Fault `invalid`, also for one that is out of all proportion; `too-large` */

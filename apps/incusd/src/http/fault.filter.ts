@@ -4,6 +4,8 @@ import { Fault, isEveryday, type FaultKind, publicMessageOn } from '@incus/base/
 import { InvariantError } from '@incus/base/invariant.js';
 import { errorEnvelope } from '@incus/api/values/envelope.js';
 import type { Log } from '../log.js';
+import { moveOf } from '../member/instance-moved.js';
+import type { RepeatedRequests } from './repeated-requests.js';
 
 /** The only place that knows which status number a kind of failure gets. */
 const HTTP_STATUS: Readonly<Record<FaultKind, number>> = {
@@ -60,10 +62,13 @@ export class FaultFilter implements ExceptionFilter {
   constructor(
     private readonly log: Log,
     private readonly member: () => string | undefined = () => undefined,
+    private readonly repeated?: RepeatedRequests,
   ) {}
 
   catch(error: unknown, host: ArgumentsHost): void {
-    this.answer(error, host.switchToHttp().getRequest<FastifyRequest>(), host.switchToHttp().getResponse<FastifyReply>());
+    const [request, reply] = [host.switchToHttp().getRequest<FastifyRequest>(), host.switchToHttp().getResponse<FastifyReply>()];
+    if (this.repeated === undefined || moveOf(error) === undefined) return this.answer(error, request, reply);
+    this.repeated.answer(request, error, reply).catch((final: unknown) => this.answer(final, request, reply));
   }
 
   answer(error: unknown, request: FastifyRequest, reply: FastifyReply): void {

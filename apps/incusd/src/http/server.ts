@@ -21,6 +21,7 @@ import { answerFor, errorBody, FaultFilter, sendError } from './fault.filter.js'
 import type { FullDiskRequests } from './full-disk-requests.js';
 import { makeInert } from './inert-replies.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
+import type { RepeatedRequests } from './repeated-requests.js';
 import { Reply } from './reply.js';
 import { acceptStale, isRemembered } from './stale-answers.js';
 import type { TrustStore } from '../access/trust.js';
@@ -83,6 +84,7 @@ export interface HttpOptions {
   readonly upgrades?: Upgrades;
   /** Passes on what is another member's to answer. */
   readonly router?: MemberRouter;
+  readonly repeated?: RepeatedRequests;
   /** Says which pages of other origins may ask; without it none may. */
   readonly config?: ServerConfig;
   readonly auditor?: Auditor;
@@ -104,7 +106,7 @@ export interface Answered {
 
 /** One application; any number of listeners feed it through `fastify.routing`. */
 export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
-  const faults = new FaultFilter(options.log, options.memberName);
+  const faults = new FaultFilter(options.log, options.memberName, options.repeated);
   const adapter = new ReplyAdapter(
     {
       exposeHeadRoutes: false,
@@ -139,6 +141,7 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
     const node = options.router?.targetOf(request.method, request.url, request.caller);
     if (node === undefined || options.router === undefined) {
       options.auditor?.begun(request);
+      options.repeated?.prepare(request);
       return options.router?.takeVolume(request.method, request.url, request.caller);
     }
     if (isRemembered(request) && options.router.isSilent(node)) return undefined;

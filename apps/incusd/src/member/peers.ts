@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
@@ -190,6 +191,11 @@ export class Peers {
   ask<T>(node: NodeRecord, request: MemberRequest, caller?: Caller): Promise<T> {
     const headers = { ...request.headers, ...(caller === undefined ? {} : this.router.headersFor(caller)) };
     return this.router.clientOf(node).json<T>({ ...request, headers });
+  }
+
+  /** As {@link ask}, for a reply that is passed on as it is. */
+  stream(node: NodeRecord, request: MemberRequest, caller: Caller): Promise<IncomingMessage> {
+    return this.router.clientOf(node).stream({ ...request, headers: { ...request.headers, ...this.router.headersFor(caller) } });
   }
 
   /**

@@ -172,11 +172,22 @@ export class Operation {
 
   private async work(run: NonNullable<OperationSpec['run']>): Promise<void> {
     try {
-      await run(this, this.abort.signal);
+      await this.runOrRepeat(run);
       this.move(this.abort.signal.aborted ? StatusCode.Cancelled : StatusCode.Success);
     } catch (error) {
       this.error = error;
       this.move(this.abort.signal.aborted ? StatusCode.Cancelled : StatusCode.Failure);
+    }
+  }
+
+  private async runOrRepeat(run: NonNullable<OperationSpec['run']>): Promise<void> {
+    try {
+      await run(this, this.abort.signal);
+    } catch (error) {
+      // The clients of a websocket operation are connected to this member.
+      if (this.caller?.repeat === undefined || this.spec.class === 'websocket') throw error;
+      const { metadata } = await this.caller.repeat(error, this.abort.signal);
+      this.updateMetadata(metadata ?? {});
     }
   }
 

@@ -15,6 +15,7 @@ import { Journal } from '../../changes/journal.js';
 import { LOCK_TIMEOUT_MS, lockWait } from '../../changes/lock-wait.js';
 import { dependentsSubject, instanceSubject } from '../../changes/records.js';
 import { Recovery } from '../../changes/recovery.js';
+import { instanceMoved } from '../../member/instance-moved.js';
 import { StoreOf } from '../../store.port.js';
 
 interface Running {
@@ -80,8 +81,10 @@ export class InstanceRuntime {
   private readonly activities = new Map<number, Activity>();
   private readonly nbdLocks = new Map<number, { readonly lock: NbdLock; readonly refused: readonly Activity[] }>();
   private readonly waiting = new Map<number, (() => void)[]>();
-  /** Instances that have moved to a different member. Requests that were waiting for the lock fail. */
+  /** Instances that have moved to a different member. Requests that were waiting for the lock are repeated there. */
   private readonly departed = new Set<number>();
+  /** Resolves when all moves of the instance have ended. */
+  private readonly moves = new Map<number, Promise<unknown>>();
   /** Instances that were stopped by fencing. */
   private readonly fenced = new Set<number>();
   /**
@@ -130,7 +133,7 @@ export class InstanceRuntime {
    */
   exclusive<T>(id: number, activity: Activity, work: () => Promise<T>, { timeoutMs, leavesFiles = false }: LockOptions = {}): Promise<T> {
     const locked = async (): Promise<T> => {
-      if (this.departed.has(id)) throw conflict('The instance has moved to another member');
+      if (this.departed.has(id)) throw instanceMoved(this.moves.get(id));
       this.activities.set(id, activity);
       try {
         const held = this.nbdLocks.get(id);
@@ -215,6 +218,15 @@ export class InstanceRuntime {
   /** Resolves when all work queued so far for the instance has succeeded or failed. */
   untilFree(id: number): Promise<void> {
     return this.locks.untilFree(id);
+  }
+
+  /** Runs a whole move, with its steps after the lock is released. Requests that find the instance gone wait for its end. */
+  async moving(id: number, move: () => Promise<void>): Promise<void> {
+    const running = move();
+    const all = Promise.allSettled([this.moves.get(id), running]);
+    this.moves.set(id, all);
+    void all.then(() => this.moves.get(id) === all && this.moves.delete(id));
+    await running;
   }
 
   /** Records that the instance has moved to a different member. Called while holding its lock. */

@@ -1,6 +1,7 @@
-import { conflict, notFound } from '@incus/base/fault.js';
+import { notFound } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { instanceMoved } from '../../member/instance-moved.js';
 import type { ThisMember } from '../../member/this-member.js';
 
 /**
@@ -10,6 +11,6 @@ import type { ThisMember } from '../../member/this-member.js';
 export async function ownInstance(store: Store, thisMember: ThisMember, id: number): Promise<InstanceRecord> {
   const instance = await store.read((view) => findInstanceById(view, id));
   if (instance === undefined) throw notFound('Instance not found');
-  if (instance.nodeId !== thisMember.id) throw conflict('The instance has moved to another member');
+  if (instance.nodeId !== thisMember.id) throw instanceMoved();
   return instance;
 }

@@ -1,8 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { invalid } from '@incus/base/fault.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
+import { instanceMoved } from '../../member/instance-moved.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import type { Operation } from '../../operations/operation.js';
@@ -47,7 +48,7 @@ export class InstancePostService {
 
   /** @returns The new name; empty if it stays. */
   private check(caller: Caller, instance: InstanceRecord, post: InstancePost, target: string): string {
-    if (instance.nodeId !== this.thisMember.id) throw new Fault('conflict', 'The instance is on another member');
+    if (instance.nodeId !== this.thisMember.id) throw instanceMoved();
     if (target !== '' && !this.thisMember.isClustered) throw invalid('Target only allowed when clustered');
     const newName = post.name === instance.name ? '' : post.name;
     if (post.migration) this.moves.check(caller, instance, post, target, newName);

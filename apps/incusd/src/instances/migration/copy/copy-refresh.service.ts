@@ -1,8 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, invalid } from '@incus/base/fault.js';
+import { invalid } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { instanceMoved } from '../../../member/instance-moved.js';
 import type { Caller } from '../../../access/caller.js';
 import { demandInstanceRefresh } from '../../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
@@ -38,7 +39,7 @@ export class CopyRefresh {
     if (existing === undefined) return undefined;
     const source = this.store.readNow((view) => findSource(view, sourceNameOf(caller, post)));
     demandInstanceRefresh(caller, existing.name);
-    if (existing.nodeId !== this.thisMember.id) throw conflict('The instance has moved to a different member; try again');
+    if (existing.nodeId !== this.thisMember.id) throw instanceMoved();
     refuseDependentDisks((source.snapshot ?? source.instance).devices, 'be the source of a refresh', 'Make a new copy');
     if (existing.id === source.instance.id) throw invalid('An instance cannot be refreshed from itself');
     this.refresh.target(existing.id);

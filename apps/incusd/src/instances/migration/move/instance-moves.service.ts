@@ -57,7 +57,16 @@ export class InstanceMoves implements InstanceMover {
    * @param toMember The target's name; this member's own name for a move to another pool or project.
    * @throws Fault. The instance is then back where it was, and runs if it ran before.
    */
-  async move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id'>, toMember: string, options: MoveOptions = {}): Promise<void> {
+  move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id'>, toMember: string, options: MoveOptions = {}): Promise<void> {
+    return this.runtime.moving(given.id, () => this.moveNow(caller, given, toMember, options));
+  }
+
+  private async moveNow(
+    caller: Caller | undefined,
+    given: Pick<InstanceRecord, 'id'>,
+    toMember: string,
+    options: MoveOptions,
+  ): Promise<void> {
     const signal = options.signal ?? new AbortController().signal;
     const target = await this.checks.member(toMember);
     const copied = await this.throughCopy(caller, given.id, target, options);

@@ -1,10 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, invalid, notFound } from '@incus/base/fault.js';
+import { invalid, notFound } from '@incus/base/fault.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findNodeById, getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isWitness, witnessHoldsNo } from '@incus/db/repositories/cluster/witnesses.js';
+import { instanceMoved } from '../../../member/instance-moved.js';
 import { type Peers, PeersOf } from '../../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import { StoreOf } from '../../../store.port.js';
@@ -82,7 +83,7 @@ export class MoveChecks {
   async current(id: number): Promise<InstanceRecord> {
     const instance = await this.store.read((view) => findInstanceById(view, id));
     if (instance === undefined) throw notFound('Instance not found');
-    if (instance.nodeId !== this.thisMember.id) throw new Fault('conflict', 'The instance is on another member');
+    if (instance.nodeId !== this.thisMember.id) throw instanceMoved();
     return instance;
   }
 }

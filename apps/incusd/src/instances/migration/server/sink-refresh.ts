@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { instanceMoved } from '../../../member/instance-moved.js';
 import type { Caller } from '../../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import type { Operation } from '../../../operations/operation.js';
@@ -29,7 +29,7 @@ export class SinkRefresh {
 
   /** @throws Fault if the instance runs, or is on another member */
   prepare(caller: Caller, post: InstancesPost, existing: InstanceRecord): SinkSteps {
-    if (existing.nodeId !== this.thisMember.id) throw conflict('The instance has moved to a different member; try again');
+    if (existing.nodeId !== this.thisMember.id) throw instanceMoved();
     this.refresh.target(existing.id);
     return {
       receive: (peer, operation, signal) =>
