@@ -1,32 +1,13 @@
-import { createServer } from 'node:net';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { type Flavour, stockClient, TestDaemon } from '../fixtures/daemon.js';
+import { freeClusterPort } from '../fixtures/free-port.js';
 import { Terminal } from '../fixtures/terminal.js';
 import { until } from '../fixtures/until.js';
 import { enableCluster, loseQuorum, NO_QUORUM } from '../fixtures/log-engine.js';
 
 jest.setTimeout(240_000);
-
-/** A port whose neighbour 10,000 above is free as well: the cluster's log is there. */
-async function freePort(): Promise<number> {
-  for (;;) {
-    const port = await listenOnce(0);
-    if (port < 55_000 && (await listenOnce(port + 10_000).catch(() => 0)) !== 0) return port;
-  }
-}
-
-function listenOnce(port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.once('error', reject);
-    server.listen(port, '127.0.0.1', () => {
-      const address = server.address();
-      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0));
-    });
-  });
-}
 
 /** Answers what `incus admin init` asks of a machine that joins. */
 async function answerJoin(daemon: TestDaemon, client: Flavour, { address, token }: Record<'address' | 'token', string>): Promise<void> {
@@ -76,14 +57,14 @@ describe('three members, driven by the stock client where there is one', () => {
 
   test('the first one opens itself, keeping what it has', async () => {
     daemon(0).ok(['profile', 'create', 'before']);
-    daemon(0).ok(['config', 'set', `core.https_address=127.0.0.1:${await freePort()}`]);
+    daemon(0).ok(['config', 'set', `core.https_address=127.0.0.1:${await freeClusterPort()}`]);
     await enableCluster(daemon(0), 'one');
     expect(members(0)).toMatchObject([{ server_name: 'one', status: 'Online', roles: ['database-leader', 'database'] }]);
     expect(daemon(0).ok(['profile', 'list', '-f', 'csv'])).toContain('before');
   });
 
   test('a token that was revoked, or is of another name, lets nobody in and leaves nothing', async () => {
-    const address = `127.0.0.1:${await freePort()}`;
+    const address = `127.0.0.1:${await freeClusterPort()}`;
     const token = tokenFor(0, 'two');
     tokenFor(0, 'two');
     const refused = daemon(1).incus(['admin', 'init', '--preseed'], { input: preseed(address, token) });
@@ -96,7 +77,7 @@ describe('three members, driven by the stock client where there is one', () => {
 
   test('one that is killed while it joins is a server of its own again, and joins with the same token', async () => {
     const token = tokenFor(0, 'two');
-    const address = `127.0.0.1:${await freePort()}`;
+    const address = `127.0.0.1:${await freeClusterPort()}`;
     const logs = (): string[] => readdirSync(join(daemon(1).dir, 'database')).filter((name) => /^(raft|etcd)-/.test(name));
     const put = {
       server_name: 'two',
@@ -127,12 +108,12 @@ describe('three members, driven by the stock client where there is one', () => {
     daemon(0).ok(['cluster', 'revoke-token', 'three']);
     await daemon(1).launch();
     expect([shown(0), shown(1)]).toEqual([[], []]);
-    const refused = daemon(2).incus(['admin', 'init', '--preseed'], { input: preseed(`127.0.0.1:${await freePort()}`, token) });
+    const refused = daemon(2).incus(['admin', 'init', '--preseed'], { input: preseed(`127.0.0.1:${await freeClusterPort()}`, token) });
     expect(refused.stderr).toContain('the token was used, revoked or replaced');
   });
 
   test('the third one joins by a token of the second, and no other cluster after that', async () => {
-    const address = `127.0.0.1:${await freePort()}`;
+    const address = `127.0.0.1:${await freeClusterPort()}`;
     await answerJoin(daemon(2), 'ours', { address, token: tokenFor(1, 'three') });
     const again = daemon(2).incus(['admin', 'init', '--preseed'], { input: preseed('127.0.0.1:1', tokenFor(1, 'four')) });
     expect(again.stderr).toContain('This server is already clustered');

@@ -1,10 +1,10 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { TestDaemon } from '../fixtures/daemon.js';
+import { freeClusterPort } from '../fixtures/free-port.js';
 import { until } from '../fixtures/until.js';
 import { enableCluster } from '../fixtures/log-engine.js';
 import { type Answer, Api } from '../harness/daemons/api-call.js';
@@ -24,19 +24,6 @@ const FILES = 300;
 
 let members: TestDaemon[] = [];
 
-async function freePort(): Promise<number> {
-  for (;;) {
-    const port = 20_000 + Math.floor(Math.random() * 10_000);
-    const isFree = (one: number): Promise<boolean> =>
-      new Promise((resolve) => {
-        const probe = createServer();
-        probe.once('error', () => resolve(false));
-        probe.listen(one, '127.0.0.1', () => probe.close(() => resolve(true)));
-      });
-    if ((await isFree(port)) && (await isFree(port + 10_000))) return port;
-  }
-}
-
 const member = (index: number): TestDaemon => {
   const found = members[index];
   if (found === undefined) throw new Error(`there is no member ${index}`);
@@ -46,11 +33,11 @@ const member = (index: number): TestDaemon => {
 beforeAll(async () => {
   members = [];
   for (const name of ['one', 'two', 'three']) members.push(await TestDaemon.start({ flags: ['--fake'], name: `moves-${name}` }));
-  member(0).ok(['config', 'set', 'core.https_address', `127.0.0.1:${await freePort()}`]);
+  member(0).ok(['config', 'set', 'core.https_address', `127.0.0.1:${await freeClusterPort()}`]);
   await enableCluster(member(0), 'm1');
   for (const index of [1, 2]) {
     const told = member(0).ok(['cluster', 'add', `m${index + 1}`, '--quiet']);
-    const input = `cluster:\n  enabled: true\n  server_address: 127.0.0.1:${await freePort()}\n  cluster_token: ${told.trim().split('\n').at(-1)}\n`;
+    const input = `cluster:\n  enabled: true\n  server_address: 127.0.0.1:${await freeClusterPort()}\n  cluster_token: ${told.trim().split('\n').at(-1)}\n`;
     member(index).ok(['admin', 'init', '--preseed'], { input });
   }
   member(0).ok(['storage', 'create', 'pool', 'dir']);

@@ -1,11 +1,10 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
-import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
+import { freeClusterPort } from '../fixtures/free-port.js';
 import { until } from '../fixtures/until.js';
 import { enableCluster } from '../fixtures/log-engine.js';
 
@@ -13,26 +12,6 @@ import { enableCluster } from '../fixtures/log-engine.js';
 
 let members: TestDaemon[] = [];
 let folder = '';
-
-/** A port whose neighbour for the log, 10000 above, is free too. */
-async function freePort(): Promise<number> {
-  for (;;) {
-    const port = 20_000 + Math.floor(Math.random() * 10_000);
-    const free = await Promise.all([port, port + 10_000].map(isFree));
-    if (free.every(Boolean)) return port;
-  }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.once('error', () => resolve(false));
-    probe.listen(port, '127.0.0.1', () => {
-      const { port: taken } = probe.address() as AddressInfo;
-      probe.close(() => resolve(taken === port));
-    });
-  });
-}
 
 const member = (index: number): TestDaemon => {
   const found = members[index];
@@ -44,7 +23,7 @@ beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'incus-ts-cluster-objects-'));
   members = [];
   for (const name of ['one', 'two', 'three']) members.push(await TestDaemon.start({ flags: ['--fake'], name: `objects-${name}` }));
-  member(0).ok(['config', 'set', 'core.https_address', `127.0.0.1:${await freePort()}`]);
+  member(0).ok(['config', 'set', 'core.https_address', `127.0.0.1:${await freeClusterPort()}`]);
   await enableCluster(member(0), 'm1');
   for (const index of [1, 2]) {
     const token = member(0)
@@ -52,7 +31,7 @@ beforeAll(async () => {
       .trim()
       .split('\n')
       .at(-1);
-    const input = `cluster:\n  enabled: true\n  server_address: 127.0.0.1:${await freePort()}\n  cluster_token: ${token}\n`;
+    const input = `cluster:\n  enabled: true\n  server_address: 127.0.0.1:${await freeClusterPort()}\n  cluster_token: ${token}\n`;
     member(index).ok(['admin', 'init', '--preseed'], { input });
   }
 }, 600_000);

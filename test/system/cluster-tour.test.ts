@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { type Flavour, stockClient, TestDaemon } from '../fixtures/daemon.js';
+import { freeClusterPort } from '../fixtures/free-port.js';
 import { until } from '../fixtures/until.js';
 import { votersSeenBy } from '../fixtures/voters.js';
 import { enableCluster, loseQuorum, NO_QUORUM } from '../fixtures/log-engine.js';
@@ -9,22 +9,6 @@ import { enableCluster, loseQuorum, NO_QUORUM } from '../fixtures/log-engine.js'
 jest.setTimeout(240_000);
 
 /** What docs/clusters/clusters.md tells, told by doing it: by the stock client, where there is one, and by ours. */
-
-/** A port whose neighbour 10,000 above is free as well: the cluster's log is there. */
-async function freePort(): Promise<number> {
-  for (;;) {
-    const port = 20_000 + Math.floor(Math.random() * 10_000);
-    if ((await isFree(port)) && (await isFree(port + 10_000))) return port;
-  }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.once('error', () => resolve(false));
-    probe.listen(port, '127.0.0.1', () => probe.close(() => resolve(true)));
-  });
-}
 
 const clients: readonly Flavour[] = stockClient() === undefined ? ['ours'] : ['stock', 'ours'];
 
@@ -65,9 +49,9 @@ describe.each(clients)('a tour of three members by the %s client', (client) => {
   });
 
   test('forming one: the first opens itself, the others join by tokens, which are good once', async () => {
-    does(0, 'config', 'set', `core.https_address=127.0.0.1:${await freePort()}`);
+    does(0, 'config', 'set', `core.https_address=127.0.0.1:${await freeClusterPort()}`);
     await enableCluster(on(0), 'one', { client });
-    const addresses = [await freePort(), await freePort()].map((port) => `127.0.0.1:${port}`);
+    const addresses = [await freeClusterPort(), await freeClusterPort()].map((port) => `127.0.0.1:${port}`);
     const preseed = (address: string, token: string): string =>
       `cluster:\n  enabled: true\n  server_address: ${address}\n  cluster_token: ${token}\n`;
     const invited = (name: string): string => rows(0, 'cluster', 'add', name, '--quiet').at(-1) ?? '';

@@ -2,12 +2,11 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_pr
 import { X509Certificate } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { TestDaemon } from '../fixtures/daemon.js';
+import { freeClusterPort } from '../fixtures/free-port.js';
 import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
@@ -24,25 +23,6 @@ const promtool = (...args: string[]): { readonly status: number | null; readonly
   const { status, stdout, stderr } = spawnSync('promtool', args, { cwd: join(DEPLOY, 'prometheus'), encoding: 'utf8' });
   return { status, output: `${stdout}${stderr}` };
 };
-
-function isFree(candidate: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.once('error', () => resolve(false));
-    probe.listen(candidate, '127.0.0.1', () => {
-      const { port: taken } = probe.address() as AddressInfo;
-      probe.close(() => resolve(taken === candidate));
-    });
-  });
-}
-
-/** A port whose neighbour for the log, 10000 above, is free too. */
-async function freePort(): Promise<number> {
-  for (;;) {
-    const candidate = 20_000 + Math.floor(Math.random() * 10_000);
-    if ((await isFree(candidate)) && (await isFree(candidate + 10_000))) return candidate;
-  }
-}
 
 interface Found {
   readonly metric: Readonly<Record<string, string>>;
@@ -88,7 +68,7 @@ function configure(asked: readonly [number, number]): void {
 }
 
 async function startPrometheus(): Promise<void> {
-  port = await freePort();
+  port = await freeClusterPort();
   const flags = [`--config.file=${join(work, 'prometheus.yml')}`, `--storage.tsdb.path=${mkdtempSync(join(work, 'data-'))}`];
   prometheus = spawn('prometheus', [...flags, `--web.listen-address=127.0.0.1:${port}`, '--log.level=warn'], {
     stdio: ['ignore', 'inherit', 'inherit'],
@@ -106,7 +86,7 @@ describeIf(hasPrometheus, 'needs Prometheus')('Prometheus', () => {
     work = mkdtempSync(join(tmpdir(), 'incus-ts-prometheus-'));
     members = await Promise.all(['one', 'two', 'three'].map((name) => TestDaemon.start({ flags: ['--fake'], name: `prometheus-${name}` })));
     const [one, two, three] = members as [TestDaemon, TestDaemon, TestDaemon];
-    const ports = [await freePort(), await freePort(), await freePort()] as const;
+    const ports = [await freeClusterPort(), await freeClusterPort(), await freeClusterPort()] as const;
     one.ok(['config', 'set', 'core.https_address', `127.0.0.1:${ports[0]}`]);
     one.ok(['cluster', 'enable', 'm1']);
     for (const [daemon, name, apiPort] of [

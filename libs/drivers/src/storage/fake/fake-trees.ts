@@ -41,7 +41,9 @@ export async function readFiles(root: string, without?: string): Promise<Record<
   for (const entry of await readdir(root, { recursive: true, withFileTypes: true })) {
     const path = join(entry.parentPath, entry.name);
     if (relative(root, path) === without) continue;
-    files[relative(root, path)] = entry.isFile() ? (await readFile(path)).toString('base64') : null;
+    // As rsync does, it leaves out a file that has vanished.
+    const content = entry.isFile() ? await ifPresent(readFile(path, 'base64')) : null;
+    if (content !== undefined) files[relative(root, path)] = content;
   }
   return files;
 }
