@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Locks } from '@incus/base/locks.js';
-import { messageOf, notFound } from '@incus/base/fault.js';
+import { conflict, messageOf, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import {
   findStoragePool,
@@ -10,6 +10,7 @@ import {
   type StoragePoolRecord,
 } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import type { PoolSharing } from '@incus/drivers/storage/contract/specs.js';
 import { clock } from '../../clock.js';
 import { Loop } from '../../loop.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
@@ -23,6 +24,19 @@ import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 /** Pause before failed changes are retried. */
 const RETRY_MS = 60_000;
 
+interface Applied {
+  readonly pool: StoragePoolRecord;
+  /** The identities of this member and of its database at that time. */
+  readonly member: string;
+  readonly cluster: string;
+}
+
+const LEFT_TO_OTHERS: PoolSharing = {
+  hasOtherMembers: () => true,
+  isElsewhere: () => true,
+  askAbout: (_member, { diskName }) => Promise.reject(conflict(`Volume "${diskName}" belongs to the cluster that this server has left`)),
+};
+
 /**
  * Makes this member's part of the cluster's pools match the database.
  *
@@ -34,7 +48,7 @@ const RETRY_MS = 60_000;
 @Injectable()
 export class PoolsReconciler {
   /** Pools of this member as last applied, by name: ids change when the server joins a cluster. */
-  private readonly here = new Map<string, StoragePoolRecord>();
+  private readonly here = new Map<string, Applied>();
   /** Set while the database is being replaced: its content must not be applied. */
   private isHeld = false;
   private readonly lock = new Locks();
@@ -58,7 +72,7 @@ export class PoolsReconciler {
 
   /** Call after the pools are mounted. */
   start(): void {
-    for (const pool of this.wanted()) if (pool.localStatus === 'Created') this.here.set(pool.name, pool);
+    for (const pool of this.wanted()) if (pool.localStatus === 'Created') this.note(pool);
     const concerns = (commit: Commit): boolean =>
       commit.changes.some(({ table }) => table.startsWith('storage_pools') || table === 'nodes_identities');
     this.unwatch = this.store.watch((commit) => void (concerns(commit) && this.passes.now()), {
@@ -75,7 +89,7 @@ export class PoolsReconciler {
 
   /** Records a change that this member made itself. Call before the change is committed. */
   note(pool: StoragePoolRecord): void {
-    this.here.set(pool.name, pool);
+    this.here.set(pool.name, { pool, member: `${this.thisMember.id}`, cluster: this.store.cluster });
   }
 
   /** Records that this member removed the pool. Call before the change is committed. */
@@ -125,19 +139,19 @@ export class PoolsReconciler {
     const wanted = this.wanted();
     for (const pool of wanted.filter((one) => one.status === 'Created')) await this.attempt(pool, () => this.followOne(pool));
     const names = new Set(wanted.map((pool) => pool.name));
-    for (const pool of [...this.here.values()].filter((one) => !names.has(one.name))) await this.removeHere(pool);
+    for (const applied of [...this.here.values()].filter(({ pool }) => !names.has(pool.name))) await this.removeHere(applied);
     this.failures.keepOnly(wanted.map(objectOf));
     return this.failed;
   }
 
   private async followOne(pool: StoragePoolRecord): Promise<void> {
     if (pool.localStatus !== 'Created') return this.makeHere(pool);
-    const before = this.here.get(pool.name);
+    const before = this.here.get(pool.name)?.pool;
     if (before !== undefined && !isSame(before.config, pool.config)) {
       const driver = await this.drivers.require(pool.driver);
       await driver.pools.update(this.mounts.specOf(pool), before.config);
     }
-    this.here.set(pool.name, pool);
+    this.note(pool);
   }
 
   private async attempt(pool: StoragePoolRecord, work: () => Promise<void>): Promise<void> {
@@ -179,10 +193,13 @@ export class PoolsReconciler {
     this.log.info({ pool: pool.name }, 'created a storage pool on this member');
   }
 
-  private async removeHere(pool: StoragePoolRecord): Promise<void> {
+  /** A server that has left its cluster has a new ID and an empty database. By those it would remove what belongs to the others. */
+  private async removeHere({ pool, member, cluster }: Applied): Promise<void> {
     this.forget(pool.name);
+    const isLeftToOthers = cluster !== this.store.cluster && pool.locations.length > 1;
+    const spec = { ...this.mounts.specOf(pool), member, ...(isLeftToOthers ? { sharing: LEFT_TO_OTHERS } : {}) };
     try {
-      await (await this.drivers.require(pool.driver)).pools.delete(this.mounts.specOf(pool));
+      await (await this.drivers.require(pool.driver)).pools.delete(spec);
       this.mounts.setAvailable(pool.name);
       this.log.info({ pool: pool.name }, 'removed a storage pool from this member');
     } catch (error) {

@@ -68,7 +68,8 @@ export class Trash {
     try {
       renameSync(path, aside);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
+      // The same error says that the trash is missing.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT' && lstatSync(path, { throwIfNoEntry: false }) === undefined) return;
       throw error;
     }
     this.removed.add(lstatSync(aside).ino, performance.now());
