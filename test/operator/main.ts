@@ -13,6 +13,7 @@ const { values } = parseArgs({
     silences: { type: 'string', default: '0.01' },
     shrink: { type: 'string', default: '300' },
     without: { type: 'string', multiple: true, default: [] },
+    only: { type: 'string', multiple: true, default: [] },
     real: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
@@ -24,22 +25,27 @@ function numberOf(name: 'steps' | 'pairs' | 'kills' | 'silences' | 'shrink', max
   return value;
 }
 
-const unknown = values.without.find((kind) => !(kind in STEP_KINDS));
-if (unknown !== undefined) throw new Error(`Invalid --without "${unknown}": use one of ${Object.keys(STEP_KINDS).join(', ')}`);
+const unknown = [...values.without, ...values.only].find((kind) => !(kind in STEP_KINDS));
+if (unknown !== undefined) throw new Error(`Unknown kind of step "${unknown}": use one of ${Object.keys(STEP_KINDS).join(', ')}`);
+const isChosen = (kind: string): boolean => !values.without.includes(kind) && (values.only.length === 0 || values.only.includes(kind));
 
 const interrupt = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt.abort());
 const seed = values.seed === undefined ? runSeed() : parseSeed(values.seed);
 const { steps, succeeded, findings } = await new Operator({
-  ...{ seed, steps: numberOf('steps', 1e9), pairs: numberOf('pairs', 1), kills: numberOf('kills', 1), silences: numberOf('silences', 1) },
-  without: values.without,
+  seed,
+  steps: numberOf('steps', 1e9),
+  pairs: numberOf('pairs', 1),
+  kills: numberOf('kills', 1),
+  silences: numberOf('silences', 1),
+  without: Object.keys(STEP_KINDS).filter((kind) => !isChosen(kind)),
   isReal: values.real,
   shrinkMs: 1000 * numberOf('shrink', 1e6),
   signal: interrupt.signal,
   onFinding: (report) => console.log(`${report}\n`),
   ...(values.verbose ? { onAction: (action) => console.log(linesOf(action).join('\n')) } : {}),
 }).run();
-const untried = Object.keys(STEP_KINDS).filter((kind) => !succeeded.includes(kind));
+const untried = Object.keys(STEP_KINDS).filter((kind) => isChosen(kind) && !succeeded.includes(kind));
 if (untried.length > 0) console.log(`Never succeeded: ${untried.join(', ')}`);
 console.log(
   `Seed ${seed}: ${steps} steps in ${Math.round(process.uptime())} s; ${succeeded.length} commands succeeded; ${findings.length} findings`,
