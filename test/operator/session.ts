@@ -17,8 +17,8 @@ const BUG = /internal (server )?error|unexpected error|SQLITE_|TypeError|invaria
 /** With all members up, no error of the system reaches the user either. */
 const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
 const UNKNOWN_OUTCOME = /may have succeeded|is not known|saved but not in effect/;
-/** The other command changed the object after the client had read it. */
-const LOST_RACE = /ETag doesn't match|interrupted by a request to/;
+/** The other command changed the object after the client had read it, broke off its export, or is making the same backup. */
+const LOST_RACE = /ETag doesn't match|interrupted by a request to|is running already in repository/;
 
 export interface Finding {
   /** A shorter script must end with the same one. */
