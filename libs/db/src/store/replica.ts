@@ -27,17 +27,26 @@ export interface Recorded {
  * the log, so a file that cannot be read is put aside and begun anew.
  */
 export class Replica {
+  readonly writer: Connection;
+  readonly reader: Connection;
+  readonly tracer: Tracer;
+  readonly applier: Applier;
+
   private constructor(
     readonly path: string,
     /** Whose log it follows. */
     readonly cluster: string,
     readonly dataSource: DataSource,
-    readonly writer: Connection,
-    readonly reader: Connection,
-    readonly tracer: Tracer,
-    readonly applier: Applier,
     private readonly rules: StoreRules,
-  ) {}
+  ) {
+    const driver = dataSource.driver as unknown as { readonly databaseConnection: Connection['raw'] };
+    this.tracer = new Tracer(driver.databaseConnection);
+    this.writer = new Connection(driver.databaseConnection);
+    if (clusterOf(this.writer) === undefined) beginReplica(this.writer, cluster);
+    this.applier = new Applier(this.writer, this.tracer, rules);
+    this.applier.readSchema();
+    this.reader = Connection.open(path, { readonly: true });
+  }
 
   /** Opens the file, or begins an empty one where there is none, or none of this cluster. */
   static async open(path: string, rules: StoreRules = STORE_RULES, cluster = ''): Promise<Replica> {
@@ -56,13 +65,7 @@ export class Replica {
       },
     });
     await dataSource.initialize();
-    const driver = dataSource.driver as unknown as { readonly databaseConnection: Connection['raw'] };
-    const tracer = new Tracer(driver.databaseConnection);
-    const writer = new Connection(driver.databaseConnection);
-    if (clusterOf(writer) === undefined) beginReplica(writer, cluster);
-    const applier = new Applier(writer, tracer, rules);
-    applier.readSchema();
-    return new Replica(path, cluster, dataSource, writer, Connection.open(path, { readonly: true }), tracer, applier, rules);
+    return new Replica(path, cluster, dataSource, rules);
   }
 
   get recorded(): Recorded {

@@ -69,6 +69,9 @@ export class SegmentedLog {
   private isWriting = false;
   private broken: Fault | undefined;
   private hardStateNow: HardState;
+  private segment: number;
+  private written: number;
+  private synced: number;
   private seed: number;
   private readonly map: LogMap;
   private readonly reader: EntryReader;
@@ -80,16 +83,16 @@ export class SegmentedLog {
     private readonly options: SegmentedLogOptions,
     private readonly room: DiskRoom,
     private readonly files: SegmentFiles,
-    contents: Pick<LogContents, 'hardState' | 'generation' | 'map'>,
-    private segment: number,
+    contents: LogContents,
     private current: OpenSegment,
-    private written: number,
-    private synced: number,
   ) {
+    this.segment = contents.tail.segment;
+    this.written = contents.tail.end;
+    this.synced = contents.tail.end;
     this.hardStateNow = contents.hardState;
     this.generationNow = contents.generation;
     this.map = contents.map;
-    this.seed = seedOf(options.salt, segment);
+    this.seed = seedOf(options.salt, this.segment);
     this.reader = new EntryReader(folder, options.salt, contents.map);
     this.durably = options.write ?? (options.waitsHere === true ? writeWithPatience() : writeAll);
   }
@@ -124,7 +127,7 @@ export class SegmentedLog {
       await syncFolder(folder);
       await room.open();
       files.prepare();
-      return new SegmentedLog(folder, options, room, files, contents, segment, current, end, end);
+      return new SegmentedLog(folder, options, room, files, contents, current);
     } catch (error) {
       await file.close();
       throw error;
