@@ -3,7 +3,7 @@ import { userInfo } from 'node:os';
 import { Fault } from '@incus/base/fault.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { certificateExists, getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { serverConfigNow, globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from './caller.js';
 import { CLIENT_CLASSES, type ClientClass, type Route, type Routes, routesOf } from './route-settings.js';
@@ -50,7 +50,7 @@ export class ClientRoutes {
   personOf(fingerprint: string): string | undefined {
     const kind = this.sendsCertificatesToOpenFga ? this.classOfCertificate(fingerprint) : undefined;
     if (kind === undefined || this.routes[kind].route !== 'openfga') return undefined;
-    if (new ServerConfigValues(serverConfigNow(this.store)).text('authorization.openfga.tls.identifier') !== 'name') return fingerprint;
+    if (globalConfigNow(this.store).text('authorization.openfga.tls.identifier') !== 'name') return fingerprint;
     return (
       this.store.readNow((view) => (certificateExists(view, fingerprint) ? getCertificate(view, fingerprint).name : '')) || fingerprint
     );

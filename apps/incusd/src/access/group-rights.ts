@@ -2,7 +2,6 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import {
   AUTH_GROUP_TABLES,
   type AuthGroupRecord,
@@ -10,7 +9,7 @@ import {
   type MemberKind,
 } from '@incus/db/repositories/access/auth-groups.repository.js';
 import { type AuthTokenRecord, authTokensByHash } from '@incus/db/repositories/access/auth-tokens.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { RolesOfGroups } from './caller.js';
 import { UNLIMITED } from './engines.js';
@@ -100,7 +99,7 @@ export class GroupRights {
 
   private rolesOf({ kind, name, alias, claims = [] }: Subject): RolesOfGroups | undefined {
     if (kind === 'oidc') {
-      const { route, refusal } = routeOf(new ServerConfigValues(serverConfigNow(this.store)), 'oidc');
+      const { route, refusal } = routeOf(globalConfigNow(this.store), 'oidc');
       if (refusal !== undefined) throw new Fault('forbidden', refusal);
       if (route !== 'groups' && route !== 'openfga') return undefined;
     }

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { type KeyPair, orderCertificate } from '@incus/drivers/acme/lego.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { serverConfigNow, globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
 import { Log } from '../log.js';
@@ -124,6 +124,6 @@ export class AcmeRenewal {
   }
 
   private config(): ServerConfigValues {
-    return new ServerConfigValues(serverConfigNow(this.store));
+    return globalConfigNow(this.store);
   }
 }

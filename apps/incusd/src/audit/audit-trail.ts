@@ -3,9 +3,8 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { AuditEntry } from '@incus/api/access/audit.js';
 import { expiryAfter } from '@incus/api/values/expiry.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { appendAudit, pruneAudit } from '@incus/db/repositories/access/audit.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import { clock } from '../clock.js';
@@ -179,7 +178,7 @@ export class AuditTrail implements Auditor {
   /** Removes what is older than `audit.retention`, and records that. */
   private async prune(): Promise<void> {
     const now = clock.nowMs();
-    const retention = new ServerConfigValues(serverConfigNow(this.options.store)).text('audit.retention');
+    const retention = globalConfigNow(this.options.store).text('audit.retention');
     const keptMs = (expiryAfter(new Date(now), retention)?.getTime() ?? Number.POSITIVE_INFINITY) - now;
     if (keptMs > now || now - this.prunedAtMs < Math.min(PRUNED_MS, keptMs)) return;
     this.prunedAtMs = now;

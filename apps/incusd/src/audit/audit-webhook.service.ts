@@ -1,9 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import type { AuditRecord } from '@incus/api/access/audit.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ServiceClient } from '@incus/client/web/service-client.js';
 import { deliveredAudit, listAudit, recordAuditDelivery } from '@incus/db/repositories/access/audit.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
 import { serviceClient } from '../config/outgoing-calls.js';
@@ -55,7 +54,7 @@ export class AuditWebhook {
   }
 
   private webhook(): Webhook | undefined {
-    const config = new ServerConfigValues(serverConfigNow(this.store));
+    const config = globalConfigNow(this.store);
     const [url, secret] = [config.text('audit.webhook.url'), config.text('audit.webhook.secret')];
     return url === '' || secret === '' ? undefined : { url, secret };
   }

@@ -1,7 +1,6 @@
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ProxySettings } from '@incus/client/web/proxy.js';
 import { ServiceClient } from '@incus/client/web/service-client.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { VERSION } from './version.js';
 
@@ -9,7 +8,7 @@ export const USER_AGENT = `Incus ${VERSION}`;
 
 /** `core.proxy_*`. For keys that are unset, the web client falls back to the environment. */
 export function configuredProxies(store: Store): ProxySettings {
-  const config = new ServerConfigValues(serverConfigNow(store));
+  const config = globalConfigNow(store);
   return {
     http: config.text('core.proxy_http'),
     https: config.text('core.proxy_https'),

@@ -1,15 +1,16 @@
 import { Module } from '@nestjs/common';
-import { ClockOf, clock } from '../clock.js';
 import { ClusterModule } from '../cluster/cluster.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { EvacuationController, PlansController } from './evacuation.controller.js';
 import { EvacuationService } from './evacuation.service.js';
+import { Evacuator } from './evacuator.js';
 import { HandoversController } from './handovers.controller.js';
 import { Handovers } from './handovers.js';
 import { InstanceStepsController } from './instance-steps.controller.js';
 import { InstanceSteps } from './instance-steps.service.js';
+import { MemberLoads } from './member-loads.js';
 import { MovableInstances } from './movable-instances.js';
 import { PlanRunner } from './plan-runner.js';
 import { RebalanceScheduler } from './rebalance-scheduler.js';
@@ -24,14 +25,15 @@ import { ShutdownEvacuation } from './shutdown-evacuation.js';
   controllers: [EvacuationController, HandoversController, InstanceStepsController, PlansController],
   providers: [
     EvacuationService,
+    Evacuator,
     Handovers,
     InstanceSteps,
+    MemberLoads,
     MovableInstances,
     PlanRunner,
     Rebalancer,
     RebalanceScheduler,
     ShutdownEvacuation,
-    { provide: ClockOf.token, useValue: clock },
   ],
   exports: [EvacuationService, Handovers, MovableInstances, PlanRunner, RebalanceScheduler],
 })

@@ -6,7 +6,6 @@ import type { Commit, Store } from '@incus/db/store/store.js';
 import type { Handover, Receipt } from '@incus/drivers/storage/contract/handover.js';
 import type { InstancePlan } from '@incus/scheduler/evacuation.js';
 import { clock } from '../clock.js';
-import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -41,7 +40,6 @@ export class Handovers {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Log private readonly log: Log,
   ) {}
@@ -89,8 +87,8 @@ export class Handovers {
   }
 
   /** At the source, when the row has moved. Only its own move gives a receipt: healing can come in the middle of any change. */
-  async leave(id: number, release: () => Promise<void>): Promise<void> {
-    const prepared = this.runtime.activity(id) === 'move' ? this.prepared.get(id) : undefined;
+  async leave(id: number, isOwnMove: boolean, release: () => Promise<void>): Promise<void> {
+    const prepared = isOwnMove ? this.prepared.get(id) : undefined;
     if (prepared === undefined) {
       this.cancel(id);
       return release();

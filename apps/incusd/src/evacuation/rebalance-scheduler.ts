@@ -1,10 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { Clock } from '@incus/base/clock.js';
 import { messageOf } from '@incus/base/fault.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { ClockOf } from '../clock.js';
+import { clock } from '../clock.js';
 import { Log } from '../log.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
@@ -20,7 +18,6 @@ export class RebalanceScheduler {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @ClockOf private readonly clock: Clock,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(Rebalancer) private readonly rebalancer: Rebalancer,
     @Log private readonly log: Log,
@@ -38,7 +35,7 @@ export class RebalanceScheduler {
   private async run(): Promise<void> {
     const { signal } = this.stopping;
     for (let minute = 1; !signal.aborted; minute++) {
-      await this.clock.sleep(MINUTE_MS, signal).catch(() => undefined);
+      await clock.sleep(MINUTE_MS, signal).catch(() => undefined);
       if (signal.aborted) return;
       await this.minutePassed(minute).catch((error: unknown) => {
         this.log.error({ reason: messageOf(error) }, 'could not rebalance the cluster');
@@ -47,7 +44,7 @@ export class RebalanceScheduler {
   }
 
   private async minutePassed(minute: number): Promise<void> {
-    const interval = new ServerConfigValues(this.store.readNow(readServerConfig)).int('cluster.rebalance.interval');
+    const interval = globalConfigNow(this.store).int('cluster.rebalance.interval');
     if (interval > 0 && minute % interval === 0 && this.isLeader()) await this.rebalancer.rebalance();
   }
 

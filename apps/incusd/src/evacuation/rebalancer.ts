@@ -1,22 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { Clock } from '@incus/base/clock.js';
 import { expiryAfter } from '@incus/api/values/expiry.js';
 import { cpuCount, parseCpuLimit, parseMemoryLimit } from '@incus/api/instances/instance-limits.js';
-import type { Resources } from '@incus/api/host/resources.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
-import { nodesNow, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type LoadedMember, planRebalance, type WeighedInstance } from '@incus/scheduler/rebalance.js';
-import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
-import { ClockOf } from '../clock.js';
+import { clock } from '../clock.js';
 import { layoutOf } from '../instances/core/placement-rules.js';
-import { type Peers, PeersOf } from '../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { OperationsService } from '../operations/operations.service.js';
-import { ResourcesService } from '../server/resources.service.js';
 import { StoreOf } from '../store.port.js';
+import { MemberLoads } from './member-loads.js';
 import { MovableInstances } from './movable-instances.js';
 import { PlanRunner } from './plan-runner.js';
 
@@ -30,19 +24,16 @@ export class Rebalancer {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @ClockOf private readonly clock: Clock,
-    @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
-    @Inject(ResourcesService) private readonly resources: ResourcesService,
     @Inject(MovableInstances) private readonly instances: MovableInstances,
     @Inject(PlanRunner) private readonly runner: PlanRunner,
     @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(MemberLoads) private readonly loads: MemberLoads,
   ) {}
 
   /** One look at the cluster, and the moves that follow from it. */
   async rebalance(): Promise<void> {
-    const nodes = nodesNow(this.store).filter((node) => node.state === 'created' && !isWitness(node) && this.peers.isServing(node));
-    const members = await Promise.all(nodes.map((node) => this.loadOf(node)));
+    const nodes = this.loads.serving();
+    const members = await Promise.all(nodes.map((node) => this.loads.of(node)));
     const found = await Promise.all(nodes.map((node) => this.instances.of(node)));
     const instances = await this.instances.withCpuRefusals(found.flatMap((one) => one.instances));
     const planning = planRebalance({
@@ -68,17 +59,6 @@ export class Rebalancer {
     await operation.done;
   }
 
-  private async loadOf(node: NodeRecord): Promise<LoadedMember> {
-    const isHere = node.id === this.thisMember.id;
-    const { cpu, memory, load } = isHere
-      ? await this.resources.get()
-      : await this.peers.ask<Resources>(node, { method: 'GET', path: '/1.0/resources' });
-    return {
-      ...{ name: node.name, architecture: cpu.architecture, memoryUsed: memory.used, memoryTotal: memory.total },
-      ...{ load: load.Average1Min, cpus: cpu.total },
-    };
-  }
-
   /** Nothing for one that has moved a short time ago. */
   private weigh(instance: WeighedInstance['instance'], members: readonly LoadedMember[]): WeighedInstance[] {
     const { config, expandedConfig } = this.store.readNow((view) => findInstanceById(view, instance.id)) ?? {};
@@ -86,7 +66,7 @@ export class Rebalancer {
     const lastMoveS = Math.max(Number(config[LAST_MOVE_KEY] ?? '0'), this.failedS.get(instance.id) ?? 0);
     const restsUntil =
       lastMoveS === 0 ? undefined : expiryAfter(new Date(lastMoveS * 1000), this.values().text('cluster.rebalance.cooldown'));
-    if (restsUntil !== undefined && restsUntil.getTime() > this.clock.nowMs()) return [];
+    if (restsUntil !== undefined && restsUntil.getTime() > clock.nowMs()) return [];
     const memoryTotal = members.find(({ name }) => name === instance.location)?.memoryTotal ?? 0;
     const memoryBytes = parseMemoryLimit(expandedConfig['limits.memory'] || '1GiB', memoryTotal) ?? 0;
     return [{ instance, memoryBytes, cpus: cpuCount(parseCpuLimit(expandedConfig['limits.cpu'])) ?? 1 }];
@@ -98,7 +78,7 @@ export class Rebalancer {
   }
 
   private nowS(): number {
-    return Math.floor(this.clock.nowMs() / 1000);
+    return Math.floor(clock.nowMs() / 1000);
   }
 
   private setting(key: 'cluster.rebalance.threshold' | 'cluster.rebalance.batch'): number {
@@ -106,6 +86,6 @@ export class Rebalancer {
   }
 
   private values(): ServerConfigValues {
-    return new ServerConfigValues(this.store.readNow(readServerConfig));
+    return globalConfigNow(this.store);
   }
 }

@@ -4,11 +4,10 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { WebSocketServer } from 'ws';
-import type { Clock } from '@incus/base/clock.js';
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { canRecognizeGuests, type Guest } from '@incus/drivers/instance/capabilities/guest-connections.js';
-import { clock, ClockOf } from '../clock.js';
+import { clock } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { keepAlive } from '../events/events.upgrade.js';
 import { receiveJson, requireBody } from '../http/body.js';
@@ -50,7 +49,7 @@ const STRANGERS = 0;
 export class GuestApiListener {
   private readonly guests = new WeakMap<Duplex, Guest>();
   private readonly busy = new WeakSet<Duplex>();
-  private readonly allowances: GuestAllowances;
+  private readonly allowances = new GuestAllowances(() => clock.nowMs());
   private readonly sockets = new WebSocketServer({ noServer: true, maxPayload: 1024, perMessageDeflate: false });
   private listener: Listener | undefined;
 
@@ -60,11 +59,8 @@ export class GuestApiListener {
     @Inject(GuestEvents) private readonly events: GuestEvents,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Settings private readonly settings: Settings,
-    @ClockOf clock: Clock,
     @Log private readonly log: Log,
-  ) {
-    this.allowances = new GuestAllowances(() => clock.nowMs());
-  }
+  ) {}
 
   /** Instances run without it: a failure is logged. */
   async start(): Promise<void> {

@@ -1,5 +1,4 @@
 import { Module } from '@nestjs/common';
-import { ClockOf, clock } from '../clock.js';
 import { ImagesApiModule } from '../images/images-api.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { GuestApiListener } from './guest-api-listener.js';
@@ -10,6 +9,6 @@ import { MachineApi } from './machine-api.js';
 /** What programs inside instances may ask their host: `/dev/incus/sock`. */
 @Module({
   imports: [ImagesApiModule, InstancesModule],
-  providers: [GuestApiListener, GuestApiService, GuestImages, MachineApi, { provide: ClockOf.token, useValue: clock }],
+  providers: [GuestApiListener, GuestApiService, GuestImages, MachineApi],
 })
 export class GuestApiModule {}

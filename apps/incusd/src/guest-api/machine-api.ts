@@ -1,13 +1,12 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
-import type { Clock } from '@incus/base/clock.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { syncEnvelope } from '@incus/api/values/envelope.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { canConnectGuests } from '@incus/drivers/instance/capabilities/guest-connections.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { clock, ClockOf } from '../clock.js';
+import { clock } from '../clock.js';
 import { receiveJson, requireBody } from '../http/body.js';
 import { answerFor, errorBody } from '../http/fault.filter.js';
 import { GuestEvents } from '../instances/guest/guest-events.js';
@@ -28,7 +27,7 @@ import { GuestApiService } from './guest-api.service.js';
 export class MachineApi {
   private readonly instanceIds = new WeakMap<Duplex, number>();
   private readonly events = new Map<number, () => void>();
-  private readonly allowances: GuestAllowances;
+  private readonly allowances = new GuestAllowances(() => clock.nowMs());
   private readonly server = createServer(GUEST_HTTP_LIMITS, (request, response) => void this.serve(request, response));
   private stops: (() => Promise<void> | void)[] = [];
 
@@ -37,11 +36,8 @@ export class MachineApi {
     @Inject(GuestEvents) private readonly guestEvents: GuestEvents,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @ClockOf clock: Clock,
     @Log private readonly log: Log,
-  ) {
-    this.allowances = new GuestAllowances(() => clock.nowMs());
-  }
+  ) {}
 
   /** Instances run without it: a failure is logged. */
   async start(): Promise<void> {

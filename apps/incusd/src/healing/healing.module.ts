@@ -5,8 +5,12 @@ import { InstancesModule } from '../instances/instances.module.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ServerModule } from '../server/server.module.js';
 import { StorageModule } from '../storage/storage.module.js';
+import { FenceRecovery } from './fence-recovery.js';
 import { HealingService } from './healing.service.js';
+import { IdleVolumes } from './idle-volumes.js';
 import { LeaseRenewer } from './lease-renewer.js';
+import { MemberHealing } from './member-healing.js';
+import { PoolEvacuation } from './pool-evacuation.js';
 import { SharedInstances } from './shared-instances.js';
 import { LeaseKeeper } from './lease-keeper.js';
 import { FailoverController } from './failover.controller.js';
@@ -24,11 +28,15 @@ import { VolumeSurrender } from './volume-surrender.js';
   providers: [
     Failovers,
     ManualFailover,
+    FenceRecovery,
     FenceWait,
+    IdleVolumes,
     LatePools,
     LeaseKeeper,
     HealingService,
     LeaseRenewer,
+    MemberHealing,
+    PoolEvacuation,
     SharedInstances,
     SilentPools,
     VolumeSurrender,

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import { type FenceRecord, findFence, findLeaseMs, liftFence, putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { findFence, findLeaseMs, putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { clock } from '../clock.js';
@@ -9,13 +9,11 @@ import { until } from '../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { pauseForRound } from '../member/rounds.js';
 import { Settings } from '../config/settings.js';
-import { InstancePowerService } from '../instances/lifecycle/instance-power.service.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
-import { SharedInstances } from './shared-instances.js';
+import { FenceRecovery } from './fence-recovery.js';
 import { healingThresholdMs, leaseMsOf } from './terms.js';
-import { ServerConfigService } from '../server/server-config.service.js';
 
 /** Renewals per lease, so that one or two failed renewals do not end it. */
 const ROUNDS_PER_LEASE = 6;
@@ -44,10 +42,8 @@ export class LeaseRenewer {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(ServerConfigService) private readonly serverConfig: ServerConfigService,
-    @Inject(SharedInstances) private readonly instances: SharedInstances,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(FenceRecovery) private readonly recovery: FenceRecovery,
     @Settings { paths }: Settings,
     @Log private readonly log: Log,
   ) {
@@ -109,7 +105,7 @@ export class LeaseRenewer {
     await this.store.caughtUp(0);
     const { fence, promisedMs } = this.store.readNow((view) => ({ fence: findFence(view, id), promisedMs: findLeaseMs(view, id) }));
     if (fence !== undefined) {
-      await this.comeBack(fence);
+      await this.recovery.lift(fence);
       return 0;
     }
     const wantedMs = this.wantedMs();
@@ -126,38 +122,17 @@ export class LeaseRenewer {
     await this.lease.guard();
     this.lease.extend(untilNs, this.runtime.leaseEpoch);
     if (promisedMs !== wantedMs) await this.promise(wantedMs);
-    this.startFenced();
+    this.recovery.startFenced(this.stopped.signal);
     return Math.min(leaseMs / ROUNDS_PER_LEASE, ROUND_MS_MAX);
   }
 
   private wantedMs(): number | undefined {
     const { isClustered, isWitness } = this.thisMember;
-    const thresholdMs = isClustered && !isWitness ? healingThresholdMs(this.serverConfig.values()) : undefined;
+    const thresholdMs = isClustered && !isWitness ? healingThresholdMs(globalConfigNow(this.store)) : undefined;
     return thresholdMs === undefined ? undefined : leaseMsOf(thresholdMs);
   }
 
   private promise(leaseMs: number | undefined): Promise<void> {
     return this.store.transaction(async (tx) => putLease(tx, this.thisMember.id, leaseMs));
-  }
-
-  /** Once the fence is lifted nobody takes anything any more, so what is this member's by then is final. */
-  private async comeBack(fence: FenceRecord): Promise<void> {
-    await this.store.transaction(async (tx) => liftFence(tx, fence.nodeId, fence.token));
-    // Also when the lease has not run out: a machine that was stopped as a whole does not know how long.
-    await this.instances.follow();
-    this.runtime.leaseEpoch = fence.token;
-    this.log.warn('this member reconnected to its cluster');
-  }
-
-  /** What the fence ended and nobody took runs again. */
-  private startFenced(): void {
-    for (const id of this.runtime.takeFenced()) {
-      const instance = this.store.readNow((view) => findInstanceById(view, id));
-      if (instance?.nodeId !== this.thisMember.id || this.thisMember.isEvacuated) continue;
-      const put = { action: 'start', timeout: -1, force: false, stateful: false };
-      void this.power
-        .apply(undefined, instance, put, this.stopped.signal)
-        .catch((error: unknown) => this.log.error({ err: error, instance: instance.name }, 'could not start an instance after fencing'));
-    }
   }
 }

@@ -80,7 +80,7 @@ export class SharedInstances {
       const followed =
         instance.nodeId === self
           ? this.arrive(instance, Number(before['node_id']))
-          : this.handovers.leave(instance.id, () => this.leave(instance));
+          : this.handovers.leave(instance.id, this.runtime.activity(instance.id) === 'move', () => this.leave(instance));
       followed.catch((error: unknown) =>
         this.log.error({ err: error, instance: instance.name }, 'could not take over or release an instance on a shared pool'),
       );

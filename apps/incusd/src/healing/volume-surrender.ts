@@ -1,20 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Locks } from '@incus/base/locks.js';
-import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { Settings } from '../config/settings.js';
-import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
 import { everyRound } from '../member/rounds.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { DaemonVolumes } from '../storage/custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { refOf } from '../storage/core/volume-names.js';
-import { VolumeLocks } from '../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../store.port.js';
+import { IdleVolumes } from './idle-volumes.js';
 
 const ROUND_MS = 2_000;
 /** Volumes that are released or taken side by side. */
@@ -39,9 +35,7 @@ export class VolumeSurrender {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
-    @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+    @Inject(IdleVolumes) private readonly idle: IdleVolumes,
     @Settings { paths }: Settings,
     @Log private readonly log: Log,
   ) {
@@ -71,29 +65,13 @@ export class VolumeSurrender {
     for (const volume of this.mounts.namesToSurrender.flatMap((pool) => this.store.readNow((view) => listStorageVolumes(view, pool)))) {
       if (volume.nodeId !== this.thisMember.id || this.underway.has(volume.id)) continue;
       this.underway.add(volume.id);
-      void this.locked(volume)
+      void this.idle
+        .withLock(volume, { isUrgent: this.isExpired }, (isInUse) => this.followLease(volume, isInUse))
         .catch((error: unknown) =>
           this.log.error({ err: error, pool: volume.pool, volume: volume.name }, 'could not release or take back a volume'),
         )
         .finally(() => this.underway.delete(volume.id));
     }
-  }
-
-  private async locked(volume: StorageVolumeRecord): Promise<void> {
-    if (volume.type === 'custom') {
-      const isInUse = (): boolean =>
-        this.daemonVolumes.isExactly(volume) ||
-        this.store.readNow((view) => attachmentsOf(view, volume)).some(({ instance }) => this.runtime.isRunning(instance.id));
-      if (!isInUse())
-        await this.locks.run(volume, () => this.followLease(volume, isInUse), {
-          givesUp: true,
-          ...(this.isExpired ? { urgent: 'attach' } : {}),
-        });
-      return;
-    }
-    const id = this.store.readNow((view) => findInstance(view, volume.project, volume.name))?.id;
-    if (id !== undefined && !this.runtime.isRunning(id))
-      await this.runtime.exclusive(id, 'move', () => this.followLease(volume, () => this.runtime.isRunning(id)));
   }
 
   private followLease(volume: StorageVolumeRecord, isInUse: () => boolean): Promise<void> {

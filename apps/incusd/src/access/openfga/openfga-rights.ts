@@ -1,8 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
 import { serviceClient } from '../../config/outgoing-calls.js';
@@ -48,7 +47,7 @@ export class OpenFgaRights {
 
   /** Whether OIDC users have the rights that OpenFGA gives them. */
   get isUsed(): boolean {
-    return sendsOidcToOpenFga(new ServerConfigValues(serverConfigNow(this.store)));
+    return sendsOidcToOpenFga(globalConfigNow(this.store));
   }
 
   /**
@@ -134,7 +133,7 @@ export class OpenFgaRights {
   }
 
   private follow(): void {
-    const config = new ServerConfigValues(serverConfigNow(this.store));
+    const config = globalConfigNow(this.store);
     const settings = openFgaSettings(config);
     const key = JSON.stringify([settings, config.text('authorization.openfga.tls.identifier')]);
     if (this.key === key) return;

@@ -3,7 +3,6 @@ import { Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { AuthLogin } from '@incus/api/access/auth-login.js';
 import { loginLifetimeMs } from '@incus/api/access/login-lifetime.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Holder } from '@incus/db/repositories/access/auth-holders.js';
 import {
@@ -14,7 +13,7 @@ import {
   listAuthLogins,
 } from '@incus/db/repositories/access/auth-logins.repository.js';
 import { passkeysOf } from '@incus/db/repositories/access/auth-passkeys.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { TrustStore } from '../../access/trust.js';
 import { clock } from '../../clock.js';
@@ -55,7 +54,7 @@ export class AuthLoginsService {
   ) {}
 
   defaultLifetimeMs(from: Date): number {
-    return loginLifetimeMs(new ServerConfigValues(serverConfigNow(this.store)).text('core.login_expiry'), from);
+    return loginLifetimeMs(globalConfigNow(this.store).text('core.login_expiry'), from);
   }
 
   /** @param redeem Uses up the link or challenge, in the transaction that creates the login. @throws Fault `unauthenticated` */

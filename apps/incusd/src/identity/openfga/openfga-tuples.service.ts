@@ -1,8 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { instancesWithKey } from '@incus/db/repositories/instances/instances-by-key.js';
 import { listNamedObjects, NAMED_TABLES } from '@incus/db/repositories/core/named-objects.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { type ObjectType, projectObject, SERVER } from '../../access/entitlements.js';
 import { OpenFgaClient, type Tuple } from '../../access/openfga/openfga-client.js';
@@ -88,7 +87,7 @@ export class OpenFgaTuples {
   }
 
   private follow(): void {
-    const settings = openFgaSettings(new ServerConfigValues(serverConfigNow(this.store)));
+    const settings = openFgaSettings(globalConfigNow(this.store));
     const key = JSON.stringify(settings ?? null);
     if (this.key !== key) {
       this.key = key;

@@ -3,7 +3,6 @@ import { z } from 'zod';
 import { isRootDisk } from '@incus/api/devices/devices.js';
 import { customInstanceSize, type InstanceSize, withInstanceSize } from '@incus/api/instances/instance-type.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
@@ -12,7 +11,7 @@ import { textsOf } from '@incus/base/yaml-node.js';
 import { readText, WebClient } from '@incus/client/web/web-client.js';
 import { expand } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { configuredProxies, USER_AGENT } from '../../config/outgoing-calls.js';
 import { requestedProfiles } from './requested-profiles.js';
@@ -57,7 +56,7 @@ async function namedSize(store: Store, type: string): Promise<InstanceSize> {
 }
 
 async function download<T>(store: Store, list: string, schema: z.ZodType<T>): Promise<T> {
-  const server = new ServerConfigValues(serverConfigNow(store)).text('images.catalog_server');
+  const server = globalConfigNow(store).text('images.catalog_server');
   const web = new WebClient({ proxies: configuredProxies(store), userAgent: USER_AGENT });
   try {
     const url = `${server.replace(/\/$/, '')}/meta/instance-types/${encodeURIComponent(list)}.yaml`;

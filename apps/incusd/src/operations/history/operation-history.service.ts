@@ -1,11 +1,10 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import type { EndedOperation } from '@incus/api/server/operation.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import { expiryAfter } from '@incus/api/values/expiry.js';
 import { findProject, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, isTrusted } from '../../access/caller.js';
 import { ownerNameOf } from '../../access/operation-rights.js';
@@ -172,7 +171,7 @@ export class OperationHistory {
 
   private expiredBeforeMs(): number {
     const now = clock.nowMs();
-    const retention = new ServerConfigValues(serverConfigNow(this.store)).text('operations.retention');
+    const retention = globalConfigNow(this.store).text('operations.retention');
     const keptMs = (expiryAfter(new Date(now), retention)?.getTime() ?? Number.NaN) - now;
     // A retention beyond the range of dates is no number.
     return Number.isNaN(keptMs) ? 0 : now - keptMs;

@@ -1,3 +1,4 @@
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { config } from '../../entities/all.js';
 import { remembered } from '../../store/remembered.js';
@@ -15,6 +16,9 @@ export const readServerConfig = (view: View): ConfigMap =>
   );
 /** As this replica has it: for what every request asks. */
 export const serverConfigNow = remembered(readServerConfig);
+/** The same with types and defaults. Keys of a single member are not in it. */
+export const globalConfigNow = (store: Parameters<typeof serverConfigNow>[0]): ServerConfigValues =>
+  new ServerConfigValues(serverConfigNow(store));
 
 /** An empty value removes a key. */
 export async function writeServerConfig(tx: Tx, changes: ConfigMap): Promise<void> {
