@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Commit, Store, Watcher } from '@incus/db/store/store.js';
 import { ImageFetcher } from './images/image-fetcher.js';
-import { ImageRefreshService } from './images/remote/image-refresh.service.js';
+import { ImageRefreshScheduler } from './images/remote/image-refresh-scheduler.js';
 import { DescriptionKeeper } from './instances/exports/description-keeper.js';
 
 /** Nobody waits for work in the background: what it throws would end the daemon. */
@@ -43,7 +43,7 @@ afterEach(() => void jest.useRealTimers());
 test('updates of images', async () => {
   const store = new FailingStore([]);
   store.fails = true;
-  const refresh = new ImageRefreshService(store.asStore, none, () => 'none', none, none, none, log);
+  const refresh = new ImageRefreshScheduler(store.asStore, none, () => 'none', none, none, log);
   refresh.start();
   await turn();
   await refresh.stop();

@@ -1,9 +1,9 @@
 import type { INestApplication } from '@nestjs/common';
+import { FailedJoinSweeper } from './cluster/join/failed-joins.js';
 import { OpenFgaTuples } from './identity/openfga/openfga-tuples.service.js';
 import { type AuditTrail, AuditTrailOf } from './audit/audit-trail.js';
 import { AcmeRenewal } from './acme/acme-renewal.js';
 import { AuditWebhook } from './audit/audit-webhook.service.js';
-import { ClusterAdmission } from './cluster/join/cluster-admission.service.js';
 import { JoinTokens } from './cluster/join/join-tokens.service.js';
 import { MembersService } from './cluster/members/members.service.js';
 import { CertificateTokens } from './certificates/certificate-tokens.service.js';
@@ -25,7 +25,7 @@ import { Upgrades, UpgradesOf } from './http/upgrades.js';
 import { ImageFetcher } from './images/image-fetcher.js';
 import { ImageReplication } from './images/image-replication.js';
 import { ImageSweeper } from './images/image-sweeper.js';
-import { ImageRefreshService } from './images/remote/image-refresh.service.js';
+import { ImageRefreshScheduler } from './images/remote/image-refresh-scheduler.js';
 import { sftpRoute } from './files/sftp.upgrade.js';
 import { InstanceFiles } from './instances/files/instance-files.js';
 import { LiveConnections } from './instances/migration/live/live-connections.js';
@@ -226,7 +226,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(CertificateTokens),
     nest.get(MembersService),
     nest.get(JoinTokens),
-    nest.get(ClusterAdmission),
+    nest.get(FailedJoinSweeper),
     nest.get(HostWarnings),
     // Apart from its stop: it resolves the warnings of earlier runs that no step above has raised again.
     { start: () => warnings.start() },
@@ -246,7 +246,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       },
     },
     nest.get(ImageReplication),
-    nest.get(ImageRefreshService),
+    nest.get(ImageRefreshScheduler),
     { start: () => snapshots.start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]), stop: () => snapshots.stop() },
     nest.get(ReplicationScheduler),
     nest.get(NbdService),

@@ -66,6 +66,7 @@ export class ClusterController {
     @Json(ClusterCertificatePutSchema) put: ClusterCertificatePut,
     @QueryOf query: URLSearchParams,
   ): Promise<Reply> {
+    this.members.requireClustered();
     await this.certificate.replace(caller, put, isTrue(query.get('force')));
     return sync();
   }

@@ -8,6 +8,9 @@ import { ClusterAdmission } from './join/cluster-admission.service.js';
 import { ClusterJoin } from './join/cluster-join.service.js';
 import { AdmissionController, ClusterController, LeaveController } from './cluster.controller.js';
 import { PeerReconcilers } from '../member/peer-reconcilers.js';
+import { FailedJoinSweeper } from './join/failed-joins.js';
+import { MembershipSwitch } from './members/membership-switch.js';
+import { MembershipController } from './membership.controller.js';
 import { ReconcileController } from './reconcile.controller.js';
 import { ClusterLeave } from './members/cluster-leave.service.js';
 import { ServerCertificateController } from './members/server-certificate.controller.js';
@@ -38,6 +41,7 @@ import { UpgradeService } from './upgrade/upgrade.service.js';
     ClusterController,
     AdmissionController,
     LeaveController,
+    MembershipController,
     ReconcileController,
     GroupsController,
     MemberStateController,
@@ -52,6 +56,8 @@ import { UpgradeService } from './upgrade/upgrade.service.js';
     JoinExamination,
     JoinEntry,
     LogSwitch,
+    MembershipSwitch,
+    FailedJoinSweeper,
     ClusterLeave,
     ClusterAdmission,
     GroupsService,
@@ -68,6 +74,6 @@ import { UpgradeService } from './upgrade/upgrade.service.js';
     UpgradeRunner,
     UpgradeService,
   ],
-  exports: [CertificateInstaller, ClusterAdmission, ClusterCertificateReconciler, ClusterCertificateService, JoinTokens, MembersService],
+  exports: [CertificateInstaller, ClusterCertificateReconciler, ClusterCertificateService, JoinTokens, MembersService],
 })
 export class ClusterModule {}

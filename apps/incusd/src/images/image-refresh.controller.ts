@@ -2,12 +2,12 @@ import { Controller, Get, Inject } from '@nestjs/common';
 import type { Caller } from '../access/caller.js';
 import { type Reply, sync } from '../http/reply.js';
 import { CallerOf } from '../http/request.js';
-import { ImageRefreshService } from './remote/image-refresh.service.js';
+import { ImageRefreshScheduler } from './remote/image-refresh-scheduler.js';
 
 /** For tests and for operators who do not want to wait. Local callers only; the HTTP layer sees to that. */
 @Controller('internal')
 export class ImageRefreshController {
-  constructor(@Inject(ImageRefreshService) private readonly refreshes: ImageRefreshService) {}
+  constructor(@Inject(ImageRefreshScheduler) private readonly refreshes: ImageRefreshScheduler) {}
 
   /** Brings all images up to date that are to be, and answers when they are. */
   @Get('debug/image-refresh')

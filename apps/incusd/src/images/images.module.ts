@@ -16,6 +16,7 @@ import { ImageSweeper } from './image-sweeper.js';
 import { ImagesService } from './images.service.js';
 import { ImageReplication } from './image-replication.js';
 import { ImageRemoval } from './image-removal.js';
+import { ImageRefreshScheduler } from './remote/image-refresh-scheduler.js';
 import { RemoteServers } from './remote/remote-servers.js';
 import { ImageRefreshService } from './remote/image-refresh.service.js';
 import { ImagePushService } from './remote/image-push.service.js';
@@ -38,6 +39,7 @@ import { ImageDownloads } from './remote/image-downloads.service.js';
     ImageDownloads,
     ImageLocations,
     ImagePushService,
+    ImageRefreshScheduler,
     ImageRefreshService,
     RemoteServers,
     ImageRemoval,

@@ -5,13 +5,10 @@ import type { Store } from '@incus/db/store/store.js';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { clock } from '../clock.js';
 import { type EventHub, EventHubOf } from '../events/event-hub.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { Settings } from '../config/settings.js';
 import { OperationsService } from '../operations/operations.service.js';
-import { MemberIdentity, ServerCertificate } from '../member/certificate.js';
 import { StoreOf } from '../store.port.js';
 import { seriesText } from './exposition.js';
-import { addHealthMetrics } from './health-metrics.js';
+import { HealthMetrics } from './health-metrics.js';
 import { LoopDelay } from './loop-delay.js';
 import { RELEASE } from '@incus/api/server/release.js';
 
@@ -34,10 +31,7 @@ export class DaemonMetrics {
     @StoreOf private readonly store: Store,
     @EventHubOf private readonly events: EventHub,
     @Inject(OperationsService) private readonly operations: OperationsService,
-    @ThisMemberOf thisMember: ThisMember,
-    @Settings { paths }: Settings,
-    @ServerCertificate shown: ServerCertificate,
-    @MemberIdentity identity: ServerCertificate,
+    @Inject(HealthMetrics) health: HealthMetrics,
   ) {
     const registers = [this.registry];
     const labelNames = ['method', 'route'];
@@ -58,12 +52,7 @@ export class DaemonMetrics {
     // Much of what is not asked for by requests ends in a change.
     store.watch(() => this.noteWork(), { onGap: () => this.noteWork() });
     this.addGauges();
-    addHealthMetrics(this.registry, {
-      store,
-      databases: paths.databases,
-      memberId: () => thisMember.id,
-      certificates: () => ({ 'server.crt': identity, ...(thisMember.isClustered ? { 'cluster.crt': shown } : {}) }),
-    });
+    health.addTo(this.registry);
   }
 
   /** Called whenever there is something to do. */

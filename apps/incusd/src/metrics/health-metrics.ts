@@ -1,53 +1,65 @@
 import { X509Certificate } from 'node:crypto';
 import { statfs } from 'node:fs/promises';
+import { Injectable } from '@nestjs/common';
 import { countNewWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Gauge, type Registry } from 'prom-client';
 import { clock } from '../clock.js';
-import type { ServerCertificate } from '../member/certificate.js';
-
-/** What the figures of {@link addHealthMetrics} are read from. */
-export interface HealthSources {
-  readonly store: Store;
-  /** The directory with the database and the cluster's log. */
-  readonly databases: string;
-  readonly memberId: () => number;
-  /** What this member shows, by the name of its file. */
-  readonly certificates: () => Readonly<Record<string, ServerCertificate>>;
-}
+import { Settings } from '../config/settings.js';
+import { ServerCertificate, MemberIdentity } from '../member/certificate.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { StoreOf } from '../store.port.js';
 
 /** Figures for alerts about what an operator has to mend: a full disk, a wrong clock, a certificate that ends, open warnings. */
-export function addHealthMetrics(registry: Registry, { store, databases, memberId, certificates }: HealthSources): void {
-  const gauge = (name: string, help: string, value: () => number | Promise<number>): void => {
-    const made: Gauge = new Gauge({ name, help, registers: [registry], collect: async () => made.set(await value()) });
-  };
-  const isFull = (): boolean => {
-    const { self, members } = store.log.status();
-    return members.some((member) => member.id === self && member.isFull === true);
-  };
-  gauge('incus_database_disk_full', '1 if the disk is too full for the database of this member, else 0.', () => (isFull() ? 1 : 0));
-  gauge('incus_database_disk_avail_bytes', 'Free space on the database disk, in bytes.', async () => {
-    const { bavail, bsize } = await statfs(databases);
-    return bavail * bsize;
-  });
-  gauge('incus_database_disk_size_bytes', 'Size of the database disk, in bytes.', async () => {
-    const { blocks, bsize } = await statfs(databases);
-    return blocks * bsize;
-  });
-  gauge('incus_clock_seconds', 'Clock of this member, in seconds since the Unix epoch.', () => clock.nowMs() / 1000);
-  gauge('incus_warnings_new', 'New warnings about this member: neither acknowledged nor resolved.', () =>
-    store.readNow((view) => countNewWarnings(view, memberId())),
-  );
-  const expiry: Gauge = new Gauge({
-    name: 'incus_certificate_expiry_seconds',
-    help: 'Expiry of a certificate of this member, in seconds since the Unix epoch.',
-    labelNames: ['file'],
-    registers: [registry],
-    collect: () => {
-      expiry.reset();
-      for (const [file, { certificate }] of Object.entries(certificates()))
-        expiry.set({ file }, Date.parse(new X509Certificate(certificate).validTo) / 1000);
-      for (const { name, untilMs } of store.log.service?.certificates() ?? []) expiry.set({ file: name }, untilMs / 1000);
-    },
-  });
+@Injectable()
+export class HealthMetrics {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Settings private readonly settings: Settings,
+    @ServerCertificate private readonly shown: ServerCertificate,
+    @MemberIdentity private readonly identity: ServerCertificate,
+  ) {}
+
+  addTo(registry: Registry): void {
+    const { store } = this;
+    const { databases } = this.settings.paths;
+    const gauge = (name: string, help: string, value: () => number | Promise<number>): void => {
+      const made: Gauge = new Gauge({ name, help, registers: [registry], collect: async () => made.set(await value()) });
+    };
+    const isFull = (): boolean => {
+      const { self, members } = store.log.status();
+      return members.some((member) => member.id === self && member.isFull === true);
+    };
+    gauge('incus_database_disk_full', '1 if the disk is too full for the database of this member, else 0.', () => (isFull() ? 1 : 0));
+    gauge('incus_database_disk_avail_bytes', 'Free space on the database disk, in bytes.', async () => {
+      const { bavail, bsize } = await statfs(databases);
+      return bavail * bsize;
+    });
+    gauge('incus_database_disk_size_bytes', 'Size of the database disk, in bytes.', async () => {
+      const { blocks, bsize } = await statfs(databases);
+      return blocks * bsize;
+    });
+    gauge('incus_clock_seconds', 'Clock of this member, in seconds since the Unix epoch.', () => clock.nowMs() / 1000);
+    gauge('incus_warnings_new', 'New warnings about this member: neither acknowledged nor resolved.', () =>
+      store.readNow((view) => countNewWarnings(view, this.thisMember.id)),
+    );
+    const expiry: Gauge = new Gauge({
+      name: 'incus_certificate_expiry_seconds',
+      help: 'Expiry of a certificate of this member, in seconds since the Unix epoch.',
+      labelNames: ['file'],
+      registers: [registry],
+      collect: () => {
+        expiry.reset();
+        for (const [file, { certificate }] of Object.entries(this.certificates()))
+          expiry.set({ file }, Date.parse(new X509Certificate(certificate).validTo) / 1000);
+        for (const { name, untilMs } of store.log.service?.certificates() ?? []) expiry.set({ file: name }, untilMs / 1000);
+      },
+    });
+  }
+
+  /** By the name of their files. */
+  private certificates(): Readonly<Record<string, ServerCertificate>> {
+    return { 'server.crt': this.identity, ...(this.thisMember.isClustered ? { 'cluster.crt': this.shown } : {}) };
+  }
 }

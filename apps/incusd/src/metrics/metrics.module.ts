@@ -7,6 +7,8 @@ import { ServerModule } from '../server/server.module.js';
 import { BackupMetrics } from './backup-metrics.js';
 import { ClusterMetrics } from './cluster-metrics.js';
 import { DaemonMetrics } from './daemon-metrics.js';
+import { HealthMetrics } from './health-metrics.js';
+import { InstanceMeasurements } from './instance-measurements.js';
 import { MetricsController } from './metrics.controller.js';
 import { MetricsService } from './metrics.service.js';
 import { ServerMetrics } from './server-metrics.js';
@@ -15,6 +17,6 @@ import { ServerMetrics } from './server-metrics.js';
 @Module({
   imports: [ClusterModule, HealthModule, InstancesModule, OperationsModule, ServerModule],
   controllers: [MetricsController],
-  providers: [BackupMetrics, ClusterMetrics, DaemonMetrics, MetricsService, ServerMetrics],
+  providers: [BackupMetrics, ClusterMetrics, DaemonMetrics, HealthMetrics, InstanceMeasurements, MetricsService, ServerMetrics],
 })
 export class MetricsModule {}

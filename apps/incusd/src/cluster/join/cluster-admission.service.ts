@@ -4,19 +4,10 @@ import type { LocalStore } from '@incus/db/local/local-store.js';
 import { findJoinTokenOf } from '@incus/db/repositories/cluster/join-tokens.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
 import { listFormerNodes } from '@incus/db/repositories/cluster/former-nodes.repository.js';
-import {
-  deleteNode,
-  findNodeOfMember,
-  insertJoiningNode,
-  listNodes,
-  type NodeRecord,
-  nodesNow,
-} from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findNodeOfMember, insertJoiningNode, listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
 import { fingerprintOfPem, ServerCertificate } from '../../member/certificate.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { peersOf } from '../log/address-book.js';
@@ -27,28 +18,14 @@ import { changeLog } from '../log/log-changes.js';
 import { LogSwitch } from '../log/log-switch.js';
 import { memberKeysOf } from '../members/member-keys.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
+import { cancelJoin, MEMBERSHIP_MS } from './failed-joins.js';
 import { whyUnreachable } from './reachability.js';
 import { farewellTo } from '../log/farewell.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { rounds } from '../../member/rounds.js';
-
-/** Deadline for one membership change, including those queued before it. */
-const MEMBERSHIP_MS = 30_000;
-const SWEEP_MS = 1_000;
-/**
- * A joining server that is silent for this long has failed. The time is generous: a new attempt under the same name replaces it anyway, and
- * an overloaded server joins slowly.
- */
-const SILENCE_MS = 120_000;
 
 /** The cluster's side of a join. Any member can run it. */
 @Injectable()
 export class ClusterAdmission {
-  private readonly loop = new Loop(
-    () => this.sweep(),
-    (err) => this.log.debug({ err }, 'could not clean up failed join'),
-  );
-
   constructor(
     @StoreOf private readonly store: Store,
     @LocalStoreOf private readonly local: LocalStore,
@@ -56,16 +33,7 @@ export class ClusterAdmission {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @Inject(LogSwitch) private readonly logs: LogSwitch,
-    @Log private readonly log: Log,
   ) {}
-
-  start(): void {
-    this.loop.every(rounds(this.store, SWEEP_MS));
-  }
-
-  stop(): void {
-    this.loop.cancel();
-  }
 
   /**
    * Reports all problems together.
@@ -100,7 +68,7 @@ export class ClusterAdmission {
       this.checkApplicant(view, application, fingerprint);
       return listNodes(view).filter((node) => isSuperseded(node, name, fingerprint));
     });
-    for (const node of former) await this.takeBack(node);
+    for (const node of former) await cancelJoin(this.store, node);
     const identity = { member, raftAddress, fingerprint, certificate };
     const nodeId = await this.store.transaction(async (tx) => {
       this.checkApplicant(tx, application, fingerprint);
@@ -131,20 +99,7 @@ export class ClusterAdmission {
     const node = await this.store.read((view) => findNodeOfMember(view, member));
     if (node === undefined) return { isMember: false };
     if (node.identity?.fingerprint !== fingerprint) throw new Fault('forbidden', 'not authorized');
-    return { isMember: !(await this.takeBack(node)) };
-  }
-
-  /** @returns False if the server has become a member. */
-  private async takeBack({ id, identity }: NodeRecord): Promise<boolean> {
-    const member = identity?.member ?? '';
-    const isPending = await this.store.transaction(async (tx) => {
-      const now = findNodeOfMember(tx, member);
-      if (now !== undefined && now.state !== 'pending') return false;
-      deleteNode(tx, id);
-      return true;
-    });
-    if (isPending) await changeLog(this.store.log, { kind: 'remove', member }, AbortSignal.timeout(MEMBERSHIP_MS));
-    return isPending;
+    return { isMember: !(await cancelJoin(this.store, node)) };
   }
 
   private problemsOf(view: View, application: Application, fingerprint: string): string[] {
@@ -174,27 +129,5 @@ export class ClusterAdmission {
       }),
     );
     return problems.flat();
-  }
-
-  /** The leader cleans up after servers that failed during their join. */
-  private async sweep(): Promise<void> {
-    for (const member of this.silent()) {
-      const node = nodesNow(this.store).find((one) => one.identity?.member === member);
-      this.log.warn({ name: node?.name, member }, 'removed a server that stopped during its join');
-      if (node !== undefined) await this.takeBack(node);
-      else await changeLog(this.store.log, { kind: 'remove', member }, AbortSignal.timeout(MEMBERSHIP_MS));
-    }
-  }
-
-  /** Joining servers, and log members without a row, that have been silent for too long. */
-  private silent(): string[] {
-    const status = this.store.log.status();
-    if (status.role !== 'leader' || !this.thisMember.isClustered) return [];
-    const nodes = new Map(nodesNow(this.store).map((node) => [node.identity?.member, node]));
-    const joining = [...nodes.values()].flatMap(({ state, identity }) =>
-      state === 'pending' && identity !== undefined ? [identity.member] : [],
-    );
-    const unknown = status.members.filter((one) => one.kind === 'learner' && !nodes.has(one.id)).map((one) => one.id);
-    return [...joining, ...unknown].filter((member) => this.peers.silentWhileLeadingMs(member) > SILENCE_MS);
   }
 }

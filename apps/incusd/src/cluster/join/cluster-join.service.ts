@@ -69,7 +69,7 @@ export class ClusterJoin {
       await Undo.run(async (undo) => {
         const attempt = { caller, put, operation, introducers, application, own };
         await this.examination.examine(undo, attempt);
-        await this.entry.enter(undo, attempt);
+        await this.entry.enter(undo, attempt, await this.examination.getAdmitted(undo, attempt));
       });
     } finally {
       introducers.close();

@@ -1,8 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
-import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { deleteJoinTokensOf } from '@incus/db/repositories/cluster/join-tokens.repository.js';
 import { completeJoin } from '@incus/db/repositories/cluster/nodes.repository.js';
@@ -11,43 +9,33 @@ import type { MemberContent } from '@incus/db/transfer/member-content.js';
 import { Settings } from '../../config/settings.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
-import { OperationsService } from '../../operations/operations.service.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import type { Admission, Application } from '../../member/joining-messages.js';
-import { applyFormerSettings, dropFormerSettings, readFormerSettings } from '../members/former-settings.js';
+import { applyFormerSettings, dropFormerSettings } from '../members/former-settings.js';
+import { MembershipSwitch } from '../members/membership-switch.js';
 import { Introducers } from './introducers.js';
+import type { Admitted } from './join-examination.js';
 import { OwnContent } from './own-content.service.js';
-import { CertificateInstaller } from '../members/certificate-installer.js';
 import { newEtcdFolder } from '../log/etcd-engine.js';
-import { LogSwitch } from '../log/log-switch.js';
-import { type JoinAttempt, busyProblems } from './join-attempt.js';
+import type { JoinAttempt } from './join-attempt.js';
 
-const ADMIT_MS = 60_000;
-
-/** The second step of a join: gets admitted, and moves this server's content into the cluster's database. */
+/** The second step of a join: moves this server's content into the cluster's database. */
 @Injectable()
 export class JoinEntry {
   constructor(
     @StoreOf private readonly store: Store,
     @LocalStoreOf private readonly local: LocalStore,
     @Settings private readonly settings: Settings,
-    @Inject(LogSwitch) private readonly logs: LogSwitch,
-    @Inject(CertificateInstaller) private readonly certificates: CertificateInstaller,
     @Inject(OwnContent) private readonly content: OwnContent,
-    @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(MembershipSwitch) private readonly membership: MembershipSwitch,
     @Log private readonly log: Log,
   ) {}
 
-  async enter(undo: Undo, { caller, introducers, application, own, put, operation }: JoinAttempt): Promise<void> {
-    this.operations.refuseBeside(operation);
-    const formerSettings = await readFormerSettings(this.settings.paths);
-    // A member that answered late may have admitted the previous id, and log ids are never reused.
-    let member = '';
-    undo.add('cancel the join request', () => introducers.hasJoined(member).then(() => undefined));
-    const request = () => ({ ...application, member: (member = freshId()) });
-    const admission = await introducers.ask({ name: 'admit', request, timeoutMs: ADMIT_MS });
-    const [busy] = busyProblems(this.operations, operation);
-    if (busy !== undefined) throw new Fault('conflict', `This server cannot join: ${busy}`);
+  async enter(
+    undo: Undo,
+    { caller, introducers, application, own, put, operation }: JoinAttempt,
+    { member, admission, formerSettings }: Admitted,
+  ): Promise<void> {
     const former = this.local.logPlace();
     const content = await this.follow(undo, introducers, admission, { ...application, member });
     if (!application.isWitness) await this.content.enter(admission.nodeId, content, own, put.member_config ?? []);
@@ -70,7 +58,7 @@ export class JoinEntry {
       this.log.warn({ notices }, 'some former settings of this member were not restored');
     }
     await dropFormerSettings(this.settings.paths);
-    await this.logs.remove(former);
+    await this.membership.removeLog(former);
     await this.content.release(true);
   }
 
@@ -81,25 +69,12 @@ export class JoinEntry {
     admission: Admission,
     application: Application,
   ): Promise<Pick<MemberContent, 'own'>> {
-    const { member, raftAddress, address } = application;
-    const config = this.local.config();
+    const { member, raftAddress } = application;
     const place = { folder: admission.etcd === undefined ? `raft-${member.slice(0, 8)}` : newEtcdFolder(), listen: raftAddress };
     this.local.recordJoin({ member, folder: place.folder, addresses, certificate: admission.certificate });
     undo.add('delete the record of the join', () => this.local.takeBackJoin());
     undo.add('remove the pools of the cluster', () => this.content.release(false));
     await this.content.hold();
-    const content = await this.logs.toCluster(undo, place, member, admission);
-    undo.add('delete the cluster certificate', async () => {
-      await this.certificates.delete();
-      this.certificates.showOwn();
-    });
-    this.certificates.save(admission);
-    this.local.enterCluster(place, {
-      'cluster.https_address': address,
-      'core.https_address': config['core.https_address'] ?? address,
-    });
-    this.certificates.show(admission);
-    this.log.info({ member: application.name }, 'received the cluster database');
-    return content;
+    return this.membership.join(undo, place, application, admission);
   }
 }

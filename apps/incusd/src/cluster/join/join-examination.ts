@@ -1,12 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
+import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
+import type { MemberSettings } from '@incus/db/transfer/member-settings.js';
 import { Settings } from '../../config/settings.js';
+import type { Admission } from '../../member/joining-messages.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { type StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { readFormerSettings } from '../members/former-settings.js';
 import { backupProblems, lostPoolProblems, problemsHere, roomProblems } from './join-problems.js';
 import { whileListening, wordsFor } from './reachability.js';
 import { busyProblems, type JoinAttempt } from './join-attempt.js';
@@ -14,8 +18,16 @@ import type { Store } from '@incus/db/store/store.js';
 
 /** Includes the member's attempt to reach this server, which may time out. */
 const EXAMINE_MS = 20_000;
+const ADMIT_MS = 60_000;
 
-/** The first step of a join: collects the problems that this server and the cluster see. */
+export interface Admitted {
+  /** The id of this server in the cluster's log. */
+  readonly member: string;
+  readonly admission: Admission;
+  readonly formerSettings: MemberSettings | undefined;
+}
+
+/** The first step of a join: collects the problems that this server and the cluster see, and gets admitted if there are none. */
 @Injectable()
 export class JoinExamination {
   constructor(
@@ -46,6 +58,20 @@ export class JoinExamination {
     ];
     if (problems.length === 1) throw new Fault('conflict', `This server cannot join: ${problems[0]}`);
     if (problems.length > 1) throw new Fault('conflict', ['This server cannot join:', ...problems].join('\n - '));
+  }
+
+  /** From here on no other operation can begin. */
+  async getAdmitted(undo: Undo, { introducers, application, operation }: JoinAttempt): Promise<Admitted> {
+    this.operations.refuseBeside(operation);
+    const formerSettings = await readFormerSettings(this.settings.paths);
+    // A member that answered late may have admitted the previous id, and log ids are never reused.
+    let member = '';
+    undo.add('cancel the join request', () => introducers.hasJoined(member).then(() => undefined));
+    const request = () => ({ ...application, member: (member = freshId()) });
+    const admission = await introducers.ask({ name: 'admit', request, timeoutMs: ADMIT_MS });
+    const [busy] = busyProblems(this.operations, operation);
+    if (busy !== undefined) throw new Fault('conflict', `This server cannot join: ${busy}`);
+    return { member, admission, formerSettings };
   }
 
   /** @returns Why this server cannot listen there. */

@@ -4,6 +4,7 @@ import { expiryAfter } from '@incus/api/values/expiry.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { deleteJoinToken, type JoinToken, listJoinTokens, putJoinToken } from '@incus/db/repositories/cluster/join-tokens.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { FORGOTTEN_SECRET, hashSecret, newSecret } from '../../certificates/trust-token.js';
@@ -21,7 +22,6 @@ import { MembersService } from '../members/members.service.js';
 import { openSecret, sealSecret } from './sealed-secret.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { rounds } from '../../member/rounds.js';
-import { ServerConfigService } from '../../server/server-config.service.js';
 
 const SWEEP_MS = 1_000;
 /** A change of `nodes` may make this server a member, which then shows the tokens. */
@@ -46,7 +46,6 @@ export class JoinTokens {
   constructor(
     @StoreOf private readonly store: Store,
     @ServerCertificate private readonly certificate: ServerCertificate,
-    @Inject(ServerConfigService) private readonly serverConfig: ServerConfigService,
     @Inject(OperationsService) private readonly operationsService: OperationsService,
     @Inject(MembersService) private readonly members: MembersService,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -72,7 +71,7 @@ export class JoinTokens {
     requireName(instanceNameError, name);
     const secret = newSecret();
     const createdAt = clock.now();
-    const expiresAt = (expiryAfter(createdAt, this.serverConfig.values().text('cluster.join_token_expiry')) ?? createdAt).toISOString();
+    const expiresAt = (expiryAfter(createdAt, globalConfigNow(this.store).text('cluster.join_token_expiry')) ?? createdAt).toISOString();
     const addresses = await this.store.read((view) => this.reachable(view, name));
     const operation = sharedOperationId();
     const sealedSecret = sealSecret(this.certificate.key, secret);

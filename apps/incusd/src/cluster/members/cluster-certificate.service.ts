@@ -3,7 +3,6 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import type { ClusterCertificatePut } from '@incus/api/cluster/cluster.js';
 import { checkKeyPair } from '@incus/client/pem-file.js';
 import { findClusterCertificate, putClusterCertificate } from '@incus/db/repositories/cluster/cluster-certificate.repository.js';
-import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { clock } from '../../clock.js';
@@ -13,9 +12,7 @@ import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { PeerReconcilers } from '../../member/peer-reconcilers.js';
 import { refuseWhileAcmeIsOn } from './manual-certificate.js';
-import { MembersService } from './members.service.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { ClusterCertificateReconciler } from './cluster-certificate.reconciler.js';
 
 /**
@@ -28,22 +25,20 @@ import { ClusterCertificateReconciler } from './cluster-certificate.reconciler.j
 export class ClusterCertificateService {
   constructor(
     @StoreOf private readonly store: Store,
-    @ThisMemberOf private readonly thisMember: ThisMember,
     @ServerCertificate private readonly shown: ShownCertificate,
     @Inject(ClusterCertificateReconciler) private readonly reconciler: ClusterCertificateReconciler,
-    @Inject(MembersService) private readonly members: MembersService,
     @PeersOf private readonly peers: Peers,
     @Inject(PeerReconcilers) private readonly peerReconcilers: PeerReconcilers,
     @Inject(WarningsService) private readonly warnings: WarningsService,
   ) {}
 
   /**
+   * This server must be clustered.
    * @param caller Undefined for a certificate of the ACME CA.
    * @param isForced Allows offline members, which show the old certificate until they return.
    * @throws Fault `invalid`; `unavailable` if a member is offline
    */
   async replace(caller: Caller | undefined, put: ClusterCertificatePut, isForced: boolean): Promise<void> {
-    this.members.requireClustered();
     if (caller !== undefined) refuseWhileAcmeIsOn(this.store);
     const fingerprint = checkPair(put.cluster_certificate, put.cluster_certificate_key);
     const kind = 'clusterCertificateNotUpdated';
@@ -81,9 +76,7 @@ export class ClusterCertificateService {
   }
 
   private refuseWithout(): void {
-    const away = this.store
-      .readNow(listNodes)
-      .filter((node) => node.state !== 'pending' && node.id !== this.thisMember.id && !this.peers.isServing(node));
+    const away = this.peers.others().filter((node) => !this.peers.isServing(node));
     if (away.length === 0) return;
     const names = away.map((node) => node.name).join(', ');
     throw new Fault(

@@ -1,12 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ImageCatalog } from '@incus/api/images/image-catalog.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { architectureOf, architectureOfNode } from '@incus/api/values/architecture.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -41,7 +40,7 @@ export class ImageCatalogService {
    * @throws Fault `invalid`, `forbidden` for a server that the project may not use, `unavailable`
    */
   async show(project: string, named: string): Promise<ImageCatalog> {
-    const server = named || new ServerConfigValues(serverConfigNow(this.store)).text('images.catalog_server');
+    const server = named || globalConfigNow(this.store).text('images.catalog_server');
     if (!/^https?:\/\//.test(server) || !URL.canParse(server))
       throw invalid(`Invalid image server ${quote(server)}: expected a URL that begins with https:// or http://`);
     // This checks the project's restrictions, also when the list is cached.

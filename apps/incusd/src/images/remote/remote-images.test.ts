@@ -13,7 +13,7 @@ import { StreamTree } from '../../../../../test/fixtures/stream-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { ImageFileStore } from '../image-files.js';
 import { ImageSourceService } from '../image-source.service.js';
-import { ImageRefreshService } from './image-refresh.service.js';
+import { ImageRefreshScheduler } from './image-refresh-scheduler.js';
 
 /** Who has images, who wants them, and a web server with some. */
 let origin: ImagesSlice;
@@ -251,7 +251,7 @@ describe('brought up to date', () => {
     const { metadata: streamed } = await fromTree('busy', { auto_update: true });
     const second = await publish(unified('two'), 'busy');
     tree.handler = (_request, response) => (response.writeHead(503).end(), true);
-    await slice.app.nest.get(ImageRefreshService).updateAll(0, new AbortController().signal);
+    await slice.app.nest.get(ImageRefreshScheduler).updateAll(0, new AbortController().signal);
     const kept = (await slice.ask('GET', '/1.0/images')).json.metadata as string[];
     expect(kept.sort()).toEqual([`/1.0/images/${second}`, `/1.0/images/${streamed?.['fingerprint']}`].sort());
     expect(kept).not.toContain(`/1.0/images/${first}`);

@@ -1,0 +1,85 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import { Locks } from '@incus/base/locks.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
+import { type ImageRecord, listAutoUpdatedImages, membersOfImage } from '@incus/db/repositories/images/images.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
+import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { OperationsService } from '../../operations/operations.service.js';
+import { StoreOf } from '../../store.port.js';
+import { ImageRefreshService } from './image-refresh.service.js';
+
+const HOUR_MS = 3600 * 1000;
+
+/** Refreshes images at the start and every `images.auto_update_interval` hours. */
+@Injectable()
+export class ImageRefreshScheduler {
+  private readonly updates = new Loop(
+    () => this.updateInOperation(this.hours++),
+    (err) => this.log.error({ err }, 'could not look for updates of images; the next hour retries it'),
+  );
+  private readonly stopped = new AbortController();
+  private readonly locks = new Locks();
+  private hours = 0;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+    @MemberNameOf private readonly memberName: MemberName,
+    @Inject(ImageRefreshService) private readonly refreshes: ImageRefreshService,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** The daemon must listen by then: what is updated may be wanted from it at once. */
+  start(): void {
+    this.updates.every(HOUR_MS);
+    void this.updates.now();
+  }
+
+  async stop(): Promise<void> {
+    this.stopped.abort();
+    await this.updates.stop();
+  }
+
+  /** All that are due, now. One that fails keeps nobody else waiting; it is told about in the log. */
+  async updateAll(hoursRunning: number, signal: AbortSignal): Promise<void> {
+    await this.locks.run('all', async () => {
+      for (const { project, fingerprint } of await this.store.read((view) => this.due(view, hoursRunning))) {
+        if (signal.aborted) return;
+        try {
+          await this.refreshes.replace({ project }, fingerprint, undefined, signal);
+        } catch (error) {
+          this.log.warn({ err: error, project, fingerprint }, `could not update an image: ${messageOf(error)}`);
+        }
+      }
+    });
+  }
+
+  private async updateInOperation(hoursRunning: number): Promise<void> {
+    if (this.stopped.signal.aborted || this.store.readNow((view) => this.due(view, hoursRunning)).length === 0) return;
+    const operation = this.operations.begin(undefined, {
+      description: 'Updating images',
+      project: '',
+      run: () => this.updateAll(hoursRunning, this.stopped.signal),
+    });
+    await operation.done;
+  }
+
+  /** Of several members that have an image, the first that can be reached cares for it. */
+  private due(view: View, hoursRunning: number): ImageRecord[] {
+    const server = new ServerConfigValues(readServerConfig(view)).int('images.auto_update_interval');
+    const reachable = new Set([this.memberName(), ...this.peers.reachable().map((node) => node.name)]);
+    return listAutoUpdatedImages(view).filter((image) => {
+      const own = getProject(view, image.project).config['images.auto_update_interval'] ?? '';
+      const interval = own === '' ? server : Number(own);
+      const [first = this.memberName()] = membersOfImage(view, image.fingerprint).filter((name) => reachable.has(name));
+      return interval > 0 && hoursRunning % interval === 0 && image.origin !== undefined && first === this.memberName();
+    });
+  }
+}
