@@ -1,0 +1,68 @@
+/** Extensions that Incus does not have, oldest first. */
+export const OWN: readonly string[] = [
+  // `revision` in lifecycle events of database changes, and `since` at /1.0/events to replay missed ones. Events without a database
+  // change (exec, console, files, downloads) have no revision and are not replayed.
+  'event_lifecycle_revision',
+  // /1.0/metrics/targets: the members of a cluster, for Prometheus' HTTP service discovery.
+  'metrics_targets',
+  // `/1.0/x-plans`: where an instance would be placed, and what an evacuation would do, with reasons.
+  'x_plans',
+  // `x-plan` below an instance or a custom volume: what a deletion, move, restore or rebuild would do.
+  'x_change_plans',
+  // The keys `placement.*`, and `/1.0/x-plans/placements` for several instances.
+  'x_placement_rules',
+  // `x_member_config` of new storage pools and networks: what single members get, in the same request.
+  'x_member_config',
+  // `Cache-Control: max-stale` with a GET: without a majority it is answered from what the member has, with its `Age`.
+  'x_stale_reads',
+  // A server that joins a cluster (`PUT /1.0/cluster`) keeps its instances, volumes, images and storage pools.
+  'x_join_with_instances',
+  // `x_etcd` in `PUT /1.0/cluster`: a new cluster keeps its log in etcd.
+  'x_etcd_log',
+  // `/1.0/x-auth`: groups of people and programs, and their roles.
+  'x_auth',
+  // `/1.0/x-auth/tokens`: tokens of programs.
+  'x_auth_tokens',
+  // `/1.0/x-auth`: logins of browsers by link or passkey, members `user/NAME` of groups, and `self/entitlements`.
+  'x_auth_logins',
+  // `/1.0/x-plans/apply`: what makes objects as files describe them.
+  'x_apply',
+  // `/1.0/x-audit`: who changed what.
+  'x_audit',
+  // `/1.0/x-doctor`: what the host can do and what it lacks.
+  'x_doctor',
+  // `/1.0/x-operations`: operations that have ended.
+  'x_operation_history',
+  // `/1.0/x-instances` and `/1.0/x-instance-glances`: short forms of instances, for long tables.
+  'x_instance_summaries',
+  // `/1.0/x-usage`: CPU, memory, disk and network of instances and servers, for up to a year.
+  'x_usage_history',
+  // `/1.0/x-health`: what is wrong with the cluster or server, and how to fix it.
+  'x_health',
+  // The keys `healthcheck.*`, `x_health` in the state of an instance, and the events `instance-healthy` and `instance-unhealthy`.
+  'x_health_checks',
+  // `x_update` of a rebuild, and `/1.0/x-image-updates`.
+  'x_instance_updates',
+  // `/1.0/x-support-bundle`: logs and state of all members, without secrets.
+  'x_support_bundle',
+  // `/1.0/x-upgrade`: rolling upgrades; `x_release` of the server and of cluster members.
+  'x_upgrade',
+  // The member role `witness`, chosen by `member_config` of a join.
+  'x_witness',
+  // The console type `x-vnc`: the screen of a VM by VNC, for browsers.
+  'x_console_vnc',
+  // `/1.0/x-image-catalog`: the images of a simplestreams server, for browsers.
+  'x_image_catalog',
+  // `/1.0/x-backup-repositories`, `/1.0/x-backup-jobs`: backups in restic repositories.
+  'x_backup_repositories',
+  // `/1.0/x-replication`, and the keys `replication.*`.
+  'x_replication',
+  // `x_refresh_config` in the source of an instance: a refresh replaces files and configuration in one operation.
+  'x_refresh_config',
+  // The move of a custom volume to a different member keeps its identity, and may also change its pool, project and name.
+  'x_volume_moves',
+  // `config` and `devices` in the restore of a backup.
+  'x_backup_restore_overrides',
+  // `x-force` in the query of an instance's deletion: it kills a running instance first.
+  'x_force_delete',
+];
