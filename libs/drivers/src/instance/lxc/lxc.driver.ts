@@ -1,31 +1,21 @@
 import { lstatSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { access, constants, mkdir, mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
+import { access, constants, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
-import { kernelLimits, parseNumberRanges } from '@incus/api/instances/instance-limits.js';
+import { kernelLimits } from '@incus/api/instances/instance-limits.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import {
-  containerGroups,
-  controllerDir,
-  joinableGroups,
-  readGroup,
-  removeGroup,
-  rootGroups,
-  writeGroup,
-  type ContainerGroups,
-} from '../../host/kernel/cgroup.js';
+import { controllerDir, joinableGroups, removeGroup, writeGroup } from '../../host/kernel/cgroup.js';
 import { ifPresent, isPresent } from '../../host/files/if-present.js';
-import { isRunning, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
+import { isRunning, signalProcess } from '../../host/kernel/detached.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '../../host/disks/idmapped-mounts.js';
 import { loadKernelModules } from '../../host/kernel/kernel.js';
 import { cpusOfNodes } from '../../host/resources/numa-nodes.js';
 import { oomPriorityOf } from '../../host/programs/oom-score.js';
-import { run, runOk } from '../../host/programs/process.js';
+import { run } from '../../host/programs/process.js';
 import { removeSmallFolder } from '../../host/files/small-folder.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
@@ -39,17 +29,17 @@ import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
+import { allDirs, allowDevices, givenCpus, groupsOf, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
+import { isFrozen, killInit, setFrozen } from './lxc-freezer.js';
 import { setOomPriority } from './oom-priority.js';
 import { OwnLxcfs } from './own-lxcfs.js';
 import { withStartAdditions } from './start-additions.js';
 import { haltSignal } from './halt-signal.js';
 import { HookSocket } from './hook-socket.js';
 import { delegateDatasets } from './delegated-datasets.js';
-import { groupsBelow, hasAllowList, mountedDeviceRules } from './device-access.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
 import { findGuest, namespaceOf } from './lxc-guests.js';
 import { attachConsole } from './lxc-console.js';
-import { ALLOWED_DEVICES, nodeRules } from './lxc-config.js';
 import { LiveDevices } from './lxc-devices.js';
 import { Proxies } from '../proxies/proxies.js';
 import { mountsAtStartAsync } from './mount-target.js';
@@ -64,7 +54,7 @@ import { serveFiles } from './lxc-files.js';
 import { connectInside } from './lxc-ports.js';
 import type { PortTarget } from '../port-target.js';
 import { findLxcfs, LXC_FEATURES, lookAtHost, lxcVersion, type HostFacts } from './lxc-host.js';
-import { changedSettings, type CgroupSetting } from './lxc-limits.js';
+import { changedSettings } from './lxc-limits.js';
 import { filesOf, startContainer, startErrors, type LxcPaths } from './lxc-start.js';
 import { figuresOf, filesystemsOf, measuredFiles, readHostFigures } from './lxc-figures.js';
 import { cpuState, figureFiles, memoryState, networkState, processCount, startedAt } from './lxc-state.js';
@@ -80,14 +70,6 @@ import { applicationHaltSignal, prepareApplication, releaseApplication } from '.
 
 /** Time for a killed container's processes to go and its monitor to clean up, in milliseconds. Usually under 30. */
 const KILL_WAIT_MS = 30_000;
-
-/** Time for the freezer to reach every process, in milliseconds. */
-const FREEZE_WAIT_MS = 10_000;
-const FREEZE_POLL_MS = 2;
-
-/** Time for the monitor of a failed start to end, in milliseconds. */
-const GROUPS_WAIT_MS = 2_000;
-const GROUPS_POLL_MS = 5;
 
 /**
  * Runs containers with the command-line tools of the distribution's LXC.
@@ -235,7 +217,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     const pids = controllerDir(this.host().cgroups, container.groups, 'pids');
     // A fork bomb must not outrun the kill.
     if (pids !== undefined) await writeGroup(pids, 'pids.max', '0').catch(ignoreGone);
-    await this.killInit(container);
+    await killInit(container);
     const timeout = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), KILL_WAIT_MS).unref());
     if ((await Promise.race([container.ended, timeout])) === 'late') throw new Fault('internal', 'The instance did not end in time');
   }
@@ -252,22 +234,17 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
   }
 
   async freeze(spec: ContainerSpec): Promise<void> {
-    await this.setFrozen(await this.require(spec), true);
+    await setFrozen(this.host().cgroups, await this.require(spec), true);
   }
 
   async unfreeze(spec: ContainerSpec): Promise<void> {
-    await this.setFrozen(await this.require(spec), false);
+    await setFrozen(this.host().cgroups, await this.require(spec), false);
   }
 
   async isFrozen(ref: InstanceRef): Promise<boolean> {
     const container = await this.find(ref);
     if (container === undefined) return false;
-    const { cgroups } = this.host();
-    const legacy = container.groups.legacy.get('freezer');
-    if (cgroups.controllers.get('freezer')?.version === 'v1' && legacy !== undefined) {
-      return (await readGroup(legacy, 'freezer.state')) === 'FROZEN';
-    }
-    return /^frozen 1$/m.test((await readGroup(container.groups.unified, 'cgroup.events')) ?? '');
+    return isFrozen(this.host().cgroups, container);
   }
 
   async state(spec: ContainerSpec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>> {
@@ -330,8 +307,8 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       const hostSide = this.hostSide(after);
       const devices = new LiveDevices(this.paths.sidecarPath, this.sources, this.limitsOf(after), container.record.init, hostSide);
       const mounts = await this.sources.withPresent(after.key, before.mounts);
-      undo.add('restore access to devices', () => this.allowDevices(container, after, { ...before, mounts }));
-      await this.allowDevices(container, { ...before, mounts }, after);
+      undo.add('restore access to devices', () => allowDevices(this.paths, container, after, { ...before, mounts }));
+      await allowDevices(this.paths, container, { ...before, mounts }, after);
       await devices.changeMounts(mountChanges(mounts, after.mounts), undo);
       const delegate = ({ datasets }: ContainerSpec): Promise<void> =>
         delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);
@@ -347,11 +324,11 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       await configure(after);
       undo.add('restore proxies', () => this.proxies.follow(after.key, container.record.init, before.proxies));
       await this.proxies.follow(after.key, container.record.init, after.proxies);
-      undo.add('restore limits', () => this.writeLimits(container, changedSettings(after.config, before.config, facts)));
-      await this.writeLimits(container, changedSettings(before.config, after.config, facts));
+      undo.add('restore limits', () => writeLimits(facts.cgroups, container, changedSettings(after.config, before.config, facts)));
+      await writeLimits(facts.cgroups, container, changedSettings(before.config, after.config, facts));
       const [had, wanted] = [await diskThrottles(before), await diskThrottles(after)];
-      undo.add('restore limits of disks', () => this.writeLimits(container, throttleSettings(wanted, had, facts)));
-      await this.writeLimits(container, throttleSettings(had, wanted, facts));
+      undo.add('restore limits of disks', () => writeLimits(facts.cgroups, container, throttleSettings(wanted, had, facts)));
+      await writeLimits(facts.cgroups, container, throttleSettings(had, wanted, facts));
       await this.credentialsOf(after).follow(before, after, undo);
       if (oomPriorityOf(before.config) !== oomPriorityOf(after.config)) {
         undo.add('restore the OOM priority', () => setOomPriority(facts.cgroups, container, oomPriorityOf(before.config)));
@@ -443,8 +420,11 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
 
   /** Starts watching a container, so that its stop is reported. */
   private async adopt(ref: InstanceRef, record: RunRecord): Promise<RunningContainer> {
-    const [groups, monitorGroups] = await Promise.all([this.groupsOf(record.init), this.groupsOf(record.monitor)]);
-    const cpus = await this.givenCpus(groups);
+    const [groups, monitorGroups] = await Promise.all([
+      groupsOf(this.host().cgroups, record.init),
+      groupsOf(this.host().cgroups, record.monitor),
+    ]);
+    const cpus = await givenCpus(this.host(), groups);
     const known = this.running.get(ref.key);
     if (known !== undefined) return known;
     let settle = (): void => undefined;
@@ -469,15 +449,6 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     container.dhcp?.keepRunning();
     this.agent.watch(record.monitor, () => void this.onMonitorGone(container).finally(settle));
     return container;
-  }
-
-  /** A process that has exited has no cgroups. */
-  private async groupsOf({ pid }: ProcessIdentity): Promise<ContainerGroups> {
-    const text = await ifPresent(readFile(`/proc/${pid}/cgroup`, 'utf8')).catch((error: NodeJS.ErrnoException) => {
-      // It ended between the opening and the reading.
-      if (error.code !== 'ESRCH') throw error;
-    });
-    return containerGroups(this.host().cgroups, text ?? '');
   }
 
   private onStopping(key: string, target: StopTarget): void {
@@ -509,33 +480,6 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     await Promise.all(dirs.map((dir) => removeGroup(dir).catch(() => false)));
   }
 
-  /** LXC forgets its monitor's group when a start fails early; the monitor itself may need a moment to end. */
-  private async removeGroups(key: string): Promise<void> {
-    let left = [`lxc.payload.${key}`, `lxc.monitor.${key}`].flatMap((name) => rootGroups(this.host().cgroups, name));
-    for (const deadline = Date.now() + GROUPS_WAIT_MS; left.length > 0 && Date.now() < deadline; await pause(GROUPS_POLL_MS)) {
-      const removed = await Promise.all(left.map(removeGroup));
-      left = left.filter((_dir, index) => removed[index] === false);
-    }
-  }
-
-  /** Changes the device allow-list of a running container. */
-  private async allowDevices(container: RunningContainer, before: ContainerSpec, after: ContainerSpec): Promise<void> {
-    const rulesOf = async (spec: ContainerSpec): Promise<Set<string>> =>
-      new Set([...ALLOWED_DEVICES, ...nodeRules(spec.mounts), ...(await mountedDeviceRules(spec))]);
-    // raw.lxc takes effect at the next start.
-    const [had, wanted] = [await rulesOf(before), await rulesOf({ ...after, config: before.config })];
-    const [added, removed] = [[...wanted].filter((rule) => !had.has(rule)), [...had].filter((rule) => !wanted.has(rule))];
-    if (added.length + removed.length === 0) return;
-    if (!after.privileged && !(await hasAllowList(filesOf(this.paths, after.key).config))) return;
-    const tool = ['lxc-cgroup', '-P', this.paths.lxcPath, '-n', after.key] as const;
-    for (const rule of added) await runOk([...tool, 'devices.allow', rule]);
-    for (const rule of removed) await runOk([...tool, 'devices.deny', rule]);
-    // cgroup 1 passes only denials on to existing groups, and an unprivileged container cannot write their lists itself.
-    const group = after.privileged ? undefined : container.groups.legacy.get('devices');
-    for (const below of group === undefined ? [] : await groupsBelow(group))
-      for (const rule of added) await writeGroup(below, 'devices.allow', rule).catch(ignoreGone);
-  }
-
   private chooseCpus({ key, config }: Pick<ContainerSpec, 'key' | 'config'>): readonly number[] | undefined {
     const others = [...this.running.values()].filter((container) => container.key !== key);
     const taken = others.flatMap(({ cpus }) => (cpus === undefined ? [] : [cpus]));
@@ -551,23 +495,6 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     await writeGroup(dir, 'cpuset.cpus', formatCpuset(container.cpus ?? onlineCpus));
   }
 
-  private async writeLimits({ groups }: RunningContainer, settings: readonly CgroupSetting[]): Promise<void> {
-    for (const { controller, file, value } of settings) {
-      const dir = controllerDir(this.host().cgroups, groups, controller);
-      // Not every kernel has every file of a controller; what it lacks cannot have been set either.
-      if (dir !== undefined && (await readGroup(dir, file)) !== undefined) await writeGroup(dir, file, value);
-    }
-  }
-
-  /** CPUs a container was given, as far as its groups tell; undefined when it has all. */
-  private async givenCpus(groups: ContainerGroups): Promise<readonly number[] | undefined> {
-    const { cgroups, onlineCpus } = this.host();
-    const set = await readGroup(controllerDir(cgroups, groups, 'cpuset'), 'cpuset.cpus');
-    if (set === undefined || set === '') return undefined;
-    const cpus = parseNumberRanges(set);
-    return onlineCpus.every((cpu) => cpus.includes(cpu)) ? undefined : cpus;
-  }
-
   /** Removes everything that a failed or aborted start has created. */
   private async abandon(spec: ContainerSpec): Promise<void> {
     const container = await this.find(spec);
@@ -576,10 +503,10 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       await run(['lxc-stop', '-P', this.paths.lxcPath, '-n', spec.key, '--kill', '--nolock'], { timeoutMs: KILL_WAIT_MS });
     } else {
       container.silent = true;
-      await this.killInit(container);
+      await killInit(container);
       await container.ended;
     }
-    await this.removeGroups(spec.key);
+    await removeGroups(this.host().cgroups, spec.key);
     await this.removeHostSide(spec);
   }
 
@@ -605,29 +532,6 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
   private limitsOf({ key }: Pick<InstanceRef, 'key'>): NicLimits {
     return new NicLimits(this.paths.runDir, key);
   }
-
-  private async killInit(container: RunningContainer): Promise<void> {
-    signalProcess(container.record.init, 'SIGKILL');
-    // cgroup 1 delivers even SIGKILL only to thawed processes. On cgroup 2, our helpers in the container's group would stay frozen.
-    const [freezer, { unified }] = [container.groups.legacy.get('freezer'), container.groups];
-    if (freezer !== undefined) await writeGroup(freezer, 'freezer.state', 'THAWED').catch(ignoreGone);
-    else if (unified !== undefined) await writeGroup(unified, 'cgroup.freeze', '0').catch(ignoreGone);
-  }
-
-  private async setFrozen(container: RunningContainer, frozen: boolean): Promise<void> {
-    const legacy = container.groups.legacy.get('freezer');
-    const v1 = this.host().cgroups.controllers.get('freezer')?.version === 'v1' && legacy !== undefined;
-    if (v1) await writeGroup(legacy, 'freezer.state', frozen ? 'FROZEN' : 'THAWED');
-    else if (container.groups.unified !== undefined) await writeGroup(container.groups.unified, 'cgroup.freeze', frozen ? '1' : '0');
-    else throw new Fault('internal', 'The host has no freezer');
-    for (const deadline = Date.now() + FREEZE_WAIT_MS; (await this.isFrozen(container)) !== frozen; await pause(FREEZE_POLL_MS)) {
-      if (Date.now() <= deadline) continue;
-      // A freeze that completes later would halt an instance that the daemon reports as running.
-      if (frozen && v1) await writeGroup(legacy, 'freezer.state', 'THAWED');
-      else if (frozen && container.groups.unified !== undefined) await writeGroup(container.groups.unified, 'cgroup.freeze', '0');
-      throw new Fault('internal', `Failed to ${frozen ? 'freeze' : 'unfreeze'} the instance in time`);
-    }
-  }
 }
 
 /** Synchronous, because an instance has few files. @throws any error except ENOENT */
@@ -635,14 +539,3 @@ const isThere = (path: string): boolean => lstatSync(path, { throwIfNoEntry: fal
 
 /** The message is that of Incus. */
 const notRunning = (cause?: unknown): Fault => new Fault('invalid', 'Instance is not running', {}, { cause });
-
-const allDirs = (groups: ContainerGroups): string[] => [
-  ...new Set([...groups.legacy.values(), ...(groups.unified === undefined ? [] : [groups.unified])]),
-];
-
-/** Ignores the error for a cgroup that was removed already. */
-function ignoreGone(error: unknown): void {
-  const cause = error instanceof Fault ? error.cause : error;
-  const { code } = cause as NodeJS.ErrnoException;
-  if (code !== 'ENOENT' && code !== 'ENODEV') throw error;
-}
