@@ -6,14 +6,17 @@ import { checkKnown, schemaVersion } from '../migrations/migrate.js';
 import type { Verdict } from './applier.js';
 import { Connection, isDamage, sqliteCode } from '../sqlite/connection.js';
 import { commitsAfter, judgedBefore } from './history.js';
-import { canAgree, detailOf, isFull, PATIENCE, type Patience, Proposals, whyUnavailable } from './proposals.js';
+import { pause } from './pause.js';
+import { detailOf, isFull, PATIENCE, Proposals, whyUnavailable } from './proposals.js';
+import { ReadBarrier } from './read-barrier.js';
 import { remembered } from './remembered.js';
 import { Replica } from './replica.js';
 import { STORE_RULES, type StoreRules } from './rules.js';
 import { SchemaFollower } from './schema-follower.js';
 import { declaresNewer, mayAllowStep, memberName, reachServedSchema, takeDeclaredSteps, type UpgradedStore } from './schema-upgrade.js';
 import { StaleReads } from './stale-reads.js';
-import type { Commit, CommitCheck, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
+import type { StoreOptions } from './store-options.js';
+import type { Commit, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
 import { Subscribers } from './subscribers.js';
 import { Transactions } from './transactions.js';
 import { WriterLock } from './writer-lock.js';
@@ -22,29 +25,8 @@ import { encodeCommand } from './write-set.js';
 import { peekCaptured } from './capture.js';
 import { reserveBlock } from './id-allocator.js';
 
+export type { StoreOptions } from './store-options.js';
 export type { AnnouncedEvent, Commit, CommittedEvent, LocalRead, Revision, Tx, View, Watcher } from './store.types.js';
-
-export interface StoreOptions {
-  /** The replica's file. */
-  readonly path: string;
-  readonly log: ReplicatedLog;
-  /** The log's cluster. A replica of another one is begun anew. */
-  readonly cluster?: string;
-  readonly nowMs: number;
-  readonly patience?: Patience;
-  /** This member's name, for the events it makes. */
-  readonly location?: () => string;
-  /** The first note, see {@link Store.announce}. */
-  readonly note?: string;
-  /** Called a few times a second with the members that block the upgrade from a schema that is too old to serve on. */
-  readonly onWaiting?: (members: readonly string[]) => void;
-  /** Called when background work fails. */
-  readonly onBackground?: (error: unknown) => void;
-  /** Every transaction has to pass it, except the SQL of operators. */
-  readonly check?: CommitCheck;
-  /** For the simulation, which puts wrong ones in their place. */
-  readonly rules?: StoreRules;
-}
 
 /** Between attempts to apply on a full disk. */
 const ROOM_PAUSE_MS = 250;
@@ -65,10 +47,10 @@ export class Store implements LogSink {
   private readonly subscribers = new Subscribers();
   private readonly proposals: Proposals;
   private readonly transactions: Transactions;
+  private readonly barrier: ReadBarrier;
   private readonly follower: SchemaFollower;
   private note: string | undefined;
   private current: Revision;
-  private confirmedAtMs = performance.now();
   private failure: Fault | undefined;
   private isClosed = false;
   /** Transactions that were begun and have not ended; `close` waits for them. */
@@ -79,8 +61,6 @@ export class Store implements LogSink {
   /** The log is being closed to be exchanged: what it still hands over is not waited for. */
   private isLettingGo = false;
   private hasRoom = true;
-  /** How many reads wait for this replica to catch up. */
-  private waitingReads = 0;
   /** The replica was begun anew for another cluster, and shows only its past so far. */
   private isCatchingUp = false;
   /** What was here before: read until the replica has everything of the other cluster. */
@@ -99,6 +79,12 @@ export class Store implements LogSink {
     this.current = replica.recorded.revision;
     this.engine = options.log;
     this.note = options.note;
+    this.barrier = new ReadBarrier({
+      electionMs: this.electionMs,
+      log: () => this.engine,
+      acceptsWhileFull: () => this.proposals.acceptsWhileFull,
+      unavailable: () => this.unavailable(),
+    });
     this.follower = new SchemaFollower(this.upgraded(), (error) => options.onBackground?.(error));
     this.proposals = new Proposals(
       () => this.engine,
@@ -111,7 +97,7 @@ export class Store implements LogSink {
       replica: () => this.replica,
       revision: () => this.current,
       status: () => this.engine.status(),
-      barrier: () => this.barrier(),
+      barrier: () => this.barrier.pass(),
       checkOpen: () => this.checkOpen(),
       failed: (cause) => this.failed(cause),
     });
@@ -185,7 +171,7 @@ export class Store implements LogSink {
 
   /** A transaction or a read cannot end before this member has written something. */
   get isWaiting(): boolean {
-    return this.running.size > 0 || this.waitingReads > 0;
+    return this.running.size > 0 || this.barrier.hasWaitingReads;
   }
 
   /** While set, transactions and reads wait for space instead of failing at once. The caller frees some whenever {@link isWaiting}. */
@@ -197,50 +183,7 @@ export class Store implements LogSink {
   /** Resolves once this member has everything that was acknowledged before the call. @throws Fault `unavailable` when it takes too long. */
   async caughtUp(timeoutMs: number): Promise<void> {
     await this.exchange;
-    await this.barrierWithin(timeoutMs);
-  }
-
-  /** Asks the log whether this member has everything that was acknowledged before the call. */
-  private async confirm(): Promise<boolean> {
-    const askedAtMs = performance.now();
-    const isCurrent = await this.engine.readBarrier();
-    if (isCurrent) this.confirmedAtMs = Math.max(askedAtMs, this.confirmedAtMs);
-    return isCurrent;
-  }
-
-  /** As {@link barrier}: an election does not make the truth unknowable. */
-  private async canBeAsked(): Promise<boolean> {
-    try {
-      // A caller that accepts an old answer does not wait for space.
-      await this.confirmWhile(() => canAgree(this.engine.status()), this.electionMs);
-      return true;
-    } catch (error) {
-      if (error instanceof Fault && error.kind === 'unavailable') return false;
-      throw error;
-    }
-  }
-
-  private barrierWithin(timeoutMs: number): Promise<void> {
-    return this.counted(this.confirmWhile(() => true, timeoutMs));
-  }
-
-  /** An election is waited for; a majority that is not there may be gone for good. @throws Fault `unavailable` */
-  private barrier(): Promise<void> {
-    return this.counted(this.confirmWhile(() => canAgree(this.engine.status(), this.proposals.acceptsWhileFull), this.electionMs));
-  }
-
-  private async confirmWhile(isWorthWaiting: () => boolean, timeoutMs: number): Promise<void> {
-    const deadlineMs = performance.now() + timeoutMs;
-    while (!(await this.confirm())) {
-      if (!isWorthWaiting() || performance.now() > deadlineMs) throw this.unavailable();
-      await pause(50);
-    }
-  }
-
-  private counted(read: Promise<void>): Promise<void> {
-    if (!this.proposals.acceptsWhileFull) return read;
-    this.waitingReads++;
-    return read.finally(() => this.waitingReads--);
+    await this.barrier.within(timeoutMs);
   }
 
   private get electionMs(): number {
@@ -285,7 +228,7 @@ export class Store implements LogSink {
       await this.startLog();
       // A cluster of its own begins empty; one that is joined has its schema in its log.
       if (begins) await this.upgrade(this.upgraded((work) => this.transactions.run(work)));
-      if (this.isCatchingUp) await this.barrierWithin(CATCH_UP_MS);
+      if (this.isCatchingUp) await this.barrier.within(CATCH_UP_MS);
       this.isCatchingUp = false;
       this.forgetFormer();
       this.tellGaps();
@@ -305,19 +248,19 @@ export class Store implements LogSink {
     await this.exchange;
     const stale = StaleReads.accepted;
     if (stale !== undefined) {
-      if (await stale.isConfirmed(() => this.canBeAsked())) return this.readNow(work);
+      if (await stale.isConfirmed(() => this.barrier.canBeAsked())) return this.readNow(work);
       const { value, ageMs } = this.readLocal(work);
       if (stale.accept(ageMs)) return value;
       throw this.unavailable();
     }
-    if (this.readPatienceMs > 0) await this.barrierWithin(this.readPatienceMs);
-    else await this.barrier();
+    if (this.readPatienceMs > 0) await this.barrier.within(this.readPatienceMs);
+    else await this.barrier.pass();
     return this.readNow(work);
   }
 
   /** As {@link read}, without asking anybody: what this replica has, and how old that may be. */
   readLocal<T>(work: (view: View) => T): LocalRead<T> {
-    return { value: this.readNow(work), ageMs: performance.now() - this.confirmedAtMs };
+    return { value: this.readNow(work), ageMs: this.barrier.ageMs };
   }
 
   /** As {@link read}, without waiting for anything: what this replica has right now. */
@@ -570,7 +513,7 @@ export class Store implements LogSink {
   private async upgrade(upgraded = this.upgraded()): Promise<void> {
     if (this.schema() < this.rules.oldestServed) {
       // An empty replica is given everything first.
-      await this.barrierWithin(this.schema() === 0 ? CATCH_UP_MS : upgraded.returnMs);
+      await this.barrier.within(this.schema() === 0 ? CATCH_UP_MS : upgraded.returnMs);
       await reachServedSchema(upgraded);
     }
     // A server without other members has nobody to wait for, and starts on the new schema.
@@ -595,7 +538,7 @@ export class Store implements LogSink {
       status: () => this.engine.status(),
       schema: () => this.schema(),
       read: (work) => this.readReplica(work),
-      caughtUp: () => this.barrierWithin(this.electionMs),
+      caughtUp: () => this.barrier.within(this.electionMs),
       transaction,
       step: (version) => this.step(version),
       waiting: (members) => this.options.onWaiting?.(members),
@@ -638,8 +581,6 @@ export class Store implements LogSink {
 const UPGRADE_PAUSE_MS = 250;
 
 const appliedSchema = remembered(schemaVersion);
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 const closedFault = (): Fault => new Fault('unavailable', 'The database is closed');
 

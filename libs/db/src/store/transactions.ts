@@ -6,6 +6,7 @@ import { takeCaptured } from './capture.js';
 import { isDamage, noRoomOr } from '../sqlite/connection.js';
 import { type Course, mayBeStale, nameOf, newCourse, overtakenAgain } from './course.js';
 import { IdAllocator, IdsExhausted, isKeyUsed, reserveBlock } from './id-allocator.js';
+import { pause } from './pause.js';
 import type { Proposals } from './proposals.js';
 import type { Replica } from './replica.js';
 import { RowLocks } from './row-locks.js';
@@ -227,5 +228,3 @@ function smallerCommand(writeSet: WriteSet, outcomes: Iterable<Outcome>): Buffer
   }
   throw tooLarge();
 }
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
