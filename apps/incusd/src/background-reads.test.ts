@@ -63,7 +63,7 @@ test('files of deleted images', async () => {
 test('descriptions of instances', async () => {
   const store = new FailingStore([]);
   const local = { describedRevision: () => 0 } as never;
-  const keeper = new DescriptionKeeper(store.asStore, local, none, none, none, none, { id: 1 } as never, log);
+  const keeper = new DescriptionKeeper(store.asStore, local, none, { id: 1 } as never, none, log);
   keeper.start();
   store.fails = true;
   const settled = keeper.settled();

@@ -33,6 +33,7 @@ import { MoveReception } from './instances/migration/move/move-reception.service
 import { liveMovesRoute, movesRoute } from './instances/migration/move/moves.upgrade.js';
 import { InstanceAclsReconciler } from './instances/update/instance-acls.reconciler.js';
 import { DescriptionKeeper } from './instances/exports/description-keeper.js';
+import { ExportRecovery } from './storage/exports/export-recovery.js';
 import { ExportSweeper } from './storage/exports/export-sweeper.js';
 import { InstanceExportKind } from './instances/exports/instance-export-kind.js';
 import { HealthMonitor } from './instances/health-checks/health-monitor.js';
@@ -135,7 +136,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const syslog = nest.get(SyslogListener);
   const warnings = nest.get(WarningsService);
   const overlays = nest.get(OverlayReconciler);
-  const backups = nest.get(ExportSweeper);
+  const exportSweeper = nest.get(ExportSweeper);
+  const exportKinds = [nest.get(VolumeExportKind), nest.get(InstanceExportKind), nest.get(BucketExportKind)];
   const autostart = nest.get(InstanceAutostart);
   const https = nest.get(HttpsListener);
   const s3 = nest.get(S3Listener);
@@ -195,10 +197,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(InstanceRecovery),
     nest.get(MoveEnds),
     { stop: () => recovery.stop() },
-    {
-      start: () => backups.start([nest.get(VolumeExportKind), nest.get(InstanceExportKind), nest.get(BucketExportKind)]),
-      stop: () => backups.stop(),
-    },
+    { start: () => nest.get(ExportRecovery).run(exportKinds) },
+    { start: () => exportSweeper.start(exportKinds), stop: () => exportSweeper.stop() },
     nest.get(HealthMonitor),
     nest.get(Handovers),
     nest.get(SharedInstances),

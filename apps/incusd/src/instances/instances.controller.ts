@@ -12,7 +12,7 @@ import { type Caller, link } from '../access/caller.js';
 import { filtered, listReply } from '../http/list.js';
 import { accepted, type Reply, sync, syncText } from '../http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
-import { PowerOperations } from './lifecycle/power-operations.service.js';
+import { BulkPower } from './lifecycle/bulk-power.js';
 import { InstancePostService } from './migration/instance-post.service.js';
 import { etagOf, InstancesService } from './listing/instances.service.js';
 import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
@@ -21,7 +21,7 @@ import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';
 export class InstancesController {
   constructor(
     @Inject(InstancesService) private readonly instances: InstancesService,
-    @Inject(PowerOperations) private readonly power: PowerOperations,
+    @Inject(BulkPower) private readonly power: BulkPower,
     @Inject(InstancePostService) private readonly posts: InstancePostService,
     @Inject(InstanceRebuildService) private readonly rebuilds: InstanceRebuildService,
   ) {}

@@ -1,11 +1,16 @@
 import { Inject, Module } from '@nestjs/common';
 import { NetworkAclsModule } from '../networks/acls/network-acls.module.js';
 import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
+import { DescriptionWriter } from './exports/description-writer.js';
+import { BulkPower } from './lifecycle/bulk-power.js';
+import { GuestStates } from './listing/guest-states.js';
 import { InstanceSummariesController } from './listing/instance-summaries.controller.js';
 import { InstanceSummaries } from './listing/instance-summaries.service.js';
 import { InstanceDevices } from './devices/instance-devices.js';
 import { InstanceDeleteController } from './instance-delete.controller.js';
 import { ForcedDeletes } from './update/forced-deletes.js';
+import { CpusController } from './placement/cpus.controller.js';
+import { RecoveredInstances } from './recover/recovered-instances.js';
 import { InstanceDeleteService } from './update/instance-delete.service.js';
 import { InstanceRenameService } from './update/instance-rename.service.js';
 import { InstanceUpdateService } from './update/instance-update.service.js';
@@ -175,6 +180,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
   controllers: [
     RecoverController,
     RemoteInstancesController,
+    CpusController,
     InstancesController,
     InstanceDeleteController,
     InstanceSummariesController,
@@ -201,8 +207,10 @@ import { MovePreviews } from './migration/move/move-previews.js';
     InstanceImportService,
     ImportPlanner,
     DescriptionKeeper,
+    DescriptionWriter,
     PoolScan,
     RecoverService,
+    RecoveredInstances,
     RecoveryWriter,
     ClusterCpus,
     ConfigChecks,
@@ -296,6 +304,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
     MaintenancePower,
     PowerMachine,
     PowerOperations,
+    BulkPower,
     RemotePower,
     PowerQueue,
     StopRecords,
@@ -316,6 +325,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
     InstanceAutostart,
     InstanceRuntime,
     InstanceStateService,
+    GuestStates,
     InstanceSummaries,
     InstanceTemplates,
     InstancesService,
@@ -363,7 +373,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
     InstanceRecovery,
     InstanceRuntime,
     InstancesService,
-    InstanceStateService,
+    GuestStates,
     InstanceSummaries,
     PlacementFacts,
     PlacementScriptlet,

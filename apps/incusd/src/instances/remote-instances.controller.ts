@@ -6,13 +6,12 @@ import { type AnswerTo, Serves } from '../http/internal-route.js';
 import { sync } from '../http/reply.js';
 import type { RemoteInstance, RequestOf } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
-import { ClusterCpus } from './placement/cluster-cpus.service.js';
 import { InstanceRuntime } from './core/instance-runtime.js';
 import { HealthMonitor } from './health-checks/health-monitor.js';
 import { InstanceStateService } from './listing/instance-state.service.js';
 import { ProfileRollout } from './update/profile-rollout.service.js';
 
-/** Requests of other members about instances of this one: their states for lists, their CPUs, and changed profiles. */
+/** Requests of other members about instances of this one: their states for lists, and changed profiles. */
 @Controller()
 export class RemoteInstancesController {
   constructor(
@@ -22,13 +21,7 @@ export class RemoteInstancesController {
     @Inject(InstanceStateService) private readonly states: InstanceStateService,
     @Inject(HealthMonitor) private readonly health: HealthMonitor,
     @Inject(ProfileRollout) private readonly rollout: ProfileRollout,
-    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
   ) {}
-
-  @Serves('cpus')
-  async reportCpus({ ids }: RequestOf<'cpus'>): Promise<AnswerTo<'cpus'>> {
-    return sync(await this.cpus.report(ids));
-  }
 
   @Serves('followProfile')
   async applyProfile({ profile, ids }: RequestOf<'followProfile'>): Promise<AnswerTo<'followProfile'>> {

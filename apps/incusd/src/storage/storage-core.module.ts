@@ -2,6 +2,7 @@ import { Global, Module } from '@nestjs/common';
 import { ClockOf, clock } from '../clock.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ExportFiles } from './exports/export-files.js';
+import { ExportRecovery } from './exports/export-recovery.js';
 import { ExportSweeper } from './exports/export-sweeper.js';
 import { Exports } from './exports/exports.js';
 import { StreamedExports } from './exports/streamed-exports.js';
@@ -9,7 +10,6 @@ import { Uploads } from './exports/uploads.js';
 import { DaemonFolders } from './core/daemon-folders.js';
 import { Migrations } from './migration/migrations.js';
 import { SnapshotScheduler } from './snapshots/snapshot-scheduler.js';
-import { SnapshotSweeper } from './snapshots/snapshot-sweeper.js';
 import { Snapshots } from './snapshots/snapshots.js';
 
 const shared = [
@@ -17,10 +17,10 @@ const shared = [
   ExportFiles,
   Exports,
   StreamedExports,
+  ExportRecovery,
   ExportSweeper,
   Uploads,
   Snapshots,
-  SnapshotSweeper,
   SnapshotScheduler,
   Migrations,
 ];

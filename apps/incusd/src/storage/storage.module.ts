@@ -8,6 +8,8 @@ import { UnpackedImages } from './core/unpacked-images.port.js';
 import { Log } from '../log.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { PeerReconcilers } from '../member/peer-reconcilers.js';
+import { VolumeCreationController } from './custom-volumes/volume-creation.controller.js';
+import { DaemonStorageTargets } from './daemon-storage/daemon-storage-targets.js';
 import { ClusteredPools } from './pools/clustered-pools.service.js';
 import { DaemonStorageService } from './daemon-storage/daemon-storage.service.js';
 import { DaemonVolumes } from './custom-volumes/daemon-storage-volumes.js';
@@ -110,6 +112,7 @@ const dependents = [
   controllers: [
     StoragePoolsController,
     StorageVolumesController,
+    VolumeCreationController,
     VolumeSnapshotsController,
     VolumeExportsController,
     VolumeFilesController,
@@ -130,6 +133,7 @@ const dependents = [
     StorageVolumesService,
     DaemonVolumes,
     DaemonStorageService,
+    DaemonStorageTargets,
     VolumeHandlers,
     VolumeLocks,
     VolumeCopyService,

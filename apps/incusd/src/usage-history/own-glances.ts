@@ -4,7 +4,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
 import { within } from '../deadline.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
-import { InstanceStateService } from '../instances/listing/instance-state.service.js';
+import { GuestStates } from '../instances/listing/guest-states.js';
 import type { RemoteGlance } from '../member/internal-calls.js';
 import { StoreOf } from '../store.port.js';
 import { globalAddresses, SPARKLINE_STEP_MS, sparklineOf } from './glance-parts.js';
@@ -26,7 +26,7 @@ export class OwnGlances {
     @StoreOf private readonly store: Store,
     @UsageStoreOf private readonly histories: UsageStore,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstanceStateService) private readonly states: InstanceStateService,
+    @Inject(GuestStates) private readonly states: GuestStates,
     @Inject(InstanceSampler) private readonly sampler: InstanceSampler,
   ) {}
 
@@ -52,7 +52,7 @@ export class OwnGlances {
     const asked =
       this.asked.get(instance.id) ??
       this.states
-        .withoutDisk(instance)
+        .of(instance)
         .then(({ network, memory }) => ({ addresses: globalAddresses(network), memory: memory.usage }))
         .finally(() => this.asked.delete(instance.id));
     this.asked.set(instance.id, asked);

@@ -1,6 +1,3 @@
-import { randomBytes } from 'node:crypto';
-import { open, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { setImmediate as yielded } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
@@ -12,20 +9,15 @@ import {
   instancesOfProfile,
   instancesOfProfileDevice,
 } from '@incus/db/repositories/instances/instance-descriptions.repository.js';
-import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
-import { isMissing } from '@incus/drivers/host/files/if-present.js';
-import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
 import { clock } from '../../clock.js';
 import { within } from '../../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
-import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { InstancesService } from '../listing/instances.service.js';
-import { SpecBuilder } from '../spec/spec-builder.js';
-import { describeForBackup } from '../listing/backup-description.js';
+import { DescriptionWriter } from './description-writer.js';
 
 /** Changes come in bursts, as during a start. They are written together, this long after the last one. */
 const SETTLE_MS = 20;
@@ -39,8 +31,6 @@ const FLUSH_MS = 3_000;
 
 /** After a write has taken this long, the files in other pools no longer wait for it. */
 const STALLED_MS = 2_000;
-
-export const DESCRIPTION_FILE = 'backup.yaml';
 
 /**
  * Keeps `backup.yaml` up to date in the volumes of this member's instances, so that `incus admin recover` can rebuild the database
@@ -74,10 +64,8 @@ export class DescriptionKeeper {
     @StoreOf private readonly store: Store,
     @LocalStoreOf private readonly local: LocalStore,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(InstancesService) private readonly instances: InstancesService,
-    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @InstanceVolumes private readonly volumes: InstanceVolumes,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(DescriptionWriter) private readonly writer: DescriptionWriter,
     @Log private readonly log: Log,
   ) {}
 
@@ -108,7 +96,7 @@ export class DescriptionKeeper {
     await this.oneByOne.run('file', () => Promise.resolve());
     // Otherwise the next start would go through every commit since the last one that concerned an instance.
     const isDone = this.working === undefined && this.stale.size === 0 && !this.allStale && this.isAllWritten;
-    if (isDone && this.heard > 0) this.note(this.heard);
+    if (isDone && this.heard > 0) this.recordRevision(this.heard);
   }
 
   /** Resolves when every file has all changes that were committed before this call. */
@@ -186,11 +174,11 @@ export class DescriptionKeeper {
     const begunMs = performance.now();
     await Promise.all(ids.map((id) => this.writeLocked(id)));
     this.lastMs = performance.now() - begunMs;
-    if (this.isAllWritten) this.note(upTo);
+    if (this.isAllWritten) this.recordRevision(upTo);
   }
 
   /** If the disk is full, the next daemon writes some files again. */
-  private note(revision: number): void {
+  private recordRevision(revision: number): void {
     try {
       this.local.setDescribedRevision(revision);
     } catch (error) {
@@ -214,19 +202,16 @@ export class DescriptionKeeper {
 
   private async writeUnlessStalled(id: number): Promise<void> {
     this.postponed.delete(id);
-    const earlier = this.stalled.size === 0 ? undefined : this.stalled.get(this.poolOf(id));
+    const earlier = this.stalled.size === 0 ? undefined : this.stalled.get(this.writer.poolOf(id));
     if (earlier !== undefined) return this.postpone(id, earlier);
-    const writing = this.runtime.exclusive(id, 'describe', () => this.write(id)).then(() => true);
+    const write = async (): Promise<void> => {
+      if (!(await this.writer.write(id))) this.hasFailed = true;
+    };
+    const writing = this.runtime.exclusive(id, 'describe', write).then(() => true);
     if (await within(STALLED_MS, writing)) return;
-    const pool = this.poolOf(id);
+    const pool = this.writer.poolOf(id);
     const ended = writing.catch((error: unknown) => this.report(id, error)).then(() => this.stalled.delete(pool));
     this.stalled.set(pool, ended);
-  }
-
-  /** Empty for a deleted instance. */
-  private poolOf(id: number): string {
-    const record = this.store.readNow((view) => findInstanceById(view, id));
-    return record === undefined ? '' : this.specs.volumeOf(record).pool;
   }
 
   private report(id: number, error: unknown): void {
@@ -243,44 +228,6 @@ export class DescriptionKeeper {
       this.work();
     });
     this.postponed.set(id, free);
-  }
-
-  private async write(id: number): Promise<void> {
-    const found = this.store.readNow((view) => {
-      const record = findInstanceById(view, id);
-      if (record === undefined || record.nodeId !== this.thisMember.id) return undefined;
-      return { record, view: this.describe(view, record) };
-    });
-    if (found === undefined) return;
-    try {
-      if (found.view instanceof Error) throw found.view;
-      await replaceFile(join(this.volumes.path(this.specs.volumeOf(found.record)), DESCRIPTION_FILE), found.view);
-    } catch (error) {
-      // The volume is being moved or removed. Its next change triggers another write.
-      if (isMissing(error)) return;
-      this.hasFailed = true;
-      this.log.warn(
-        { err: error, instance: found.record.name, project: found.record.project },
-        'backup.yaml of an instance is out of date',
-      );
-    }
-  }
-
-  /** @returns The error if the instance cannot be described. The writer of the file reports it. */
-  private describe(view: View, record: InstanceRecord): string | Error {
-    try {
-      return backupConfigYaml(
-        describeForBackup(view, {
-          record,
-          rendered: this.instances.render(record),
-          volume: this.specs.volumeOf(record),
-          withSnapshots: true,
-          memberId: this.thisMember.id,
-        }),
-      );
-    } catch (error) {
-      return error instanceof Error ? error : new Error(String(error));
-    }
   }
 }
 
@@ -320,20 +267,3 @@ const OWNERS: Readonly<Record<string, Concerned | 'all' | undefined>> = {
   storage_pools: 'all',
   storage_pools_config: 'all',
 };
-
-/** Replaces the file atomically. */
-async function replaceFile(path: string, text: string): Promise<void> {
-  const aside = `${path}.${randomBytes(6).toString('hex')}`;
-  try {
-    const handle = await open(aside, 'wx', 0o400);
-    try {
-      await handle.writeFile(text);
-    } finally {
-      await handle.close();
-    }
-    await rename(aside, path);
-  } catch (error) {
-    await rm(aside, { force: true });
-    throw error;
-  }
-}

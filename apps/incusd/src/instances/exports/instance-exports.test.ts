@@ -10,7 +10,9 @@ import type { InstanceBackup } from '@incus/api/instances/instance-backup.js';
 import { Fault } from '@incus/base/fault.js';
 import { replaceConfig } from '@incus/db/repositories/core/config-rows.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { ExportRecovery } from '../../storage/exports/export-recovery.js';
 import { ExportSweeper } from '../../storage/exports/export-sweeper.js';
+import { InstanceExportKind } from './instance-export-kind.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -130,7 +132,8 @@ describe('a backup', () => {
   test('without a file is deleted with all such backups in one transaction', async () => {
     for (const name of ['a', 'b', 'kept', 'c']) expect(await backup({ name })).toBe('');
     for (const name of ['a', 'b', 'c']) rmSync(folder('instances', 'c', name));
-    const sweep = (): Promise<number> => slice.commitsTo('instances_backups', () => slice.get(ExportSweeper).removeHalfMade());
+    const sweep = (): Promise<number> =>
+      slice.commitsTo('instances_backups', () => slice.get(ExportRecovery).removeHalfMade([slice.get(InstanceExportKind)]));
     expect([await sweep(), await names()]).toEqual([1, ['kept']]);
     expect(await sweep()).toBe(0);
   });

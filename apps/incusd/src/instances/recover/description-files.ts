@@ -8,7 +8,7 @@ import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import { clock } from '../../clock.js';
 import type { UsablePool } from '../../storage/core/usable-pool.js';
-import { DESCRIPTION_FILE } from '../exports/description-keeper.js';
+import { DESCRIPTION_FILE } from '../exports/description-writer.js';
 import type { UnlistedSnapshot } from './reconciled-description.js';
 
 /**

@@ -1,8 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom } from '@incus/base/fault.js';
+import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import { profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
 import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -11,11 +10,9 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { Log } from '../../log.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
-import { InstanceRelinks } from '../../storage/instance-volumes/instance-relinks.service.js';
 import { StoreOf } from '../../store.port.js';
-import { GuestDiscovery } from '../startup/guest-discovery.js';
-import { SpecBuilder } from '../spec/spec-builder.js';
 import { PoolScan, type ScannedPool } from './pool-scan.service.js';
+import { RecoveredInstances } from './recovered-instances.js';
 import type { Recovered } from './recovered-rows.js';
 import type { RecoverPool } from './recover.schema.js';
 import { type Found, volumesOf, keyOf, textOf } from './found-volumes.js';
@@ -46,10 +43,8 @@ export class RecoverService {
     @StoreOf private readonly store: Store,
     @Inject(PoolScan) private readonly scans: PoolScan,
     @Inject(RecoveryWriter) private readonly writer: RecoveryWriter,
-    @Inject(InstanceRelinks) private readonly relinks: InstanceRelinks,
-    @Inject(GuestDiscovery) private readonly guests: GuestDiscovery,
-    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(RecoveredInstances) private readonly recovered: RecoveredInstances,
     @Log private readonly log: Log,
   ) {}
 
@@ -88,7 +83,7 @@ export class RecoverService {
     // These pools are mounted now, so earlier failures of pools with the same names no longer apply.
     for (const { isKnown, spec } of scanned) if (!isKnown) this.mounts.setAvailable(spec.name);
     const failures = [...refused.values()];
-    for (const one of instances) failures.push(...(await this.bringBack(one)));
+    for (const one of instances) failures.push(...(await this.recovered.bringBack(one)));
     const [first] = failures;
     if (first === undefined) return undefined;
     const rest = scanned.flatMap(({ volumes }) => volumes).length > failures.length ? ['All other volumes were recovered'] : [];
@@ -134,19 +129,6 @@ export class RecoverService {
       ...(assumptions.length === 0 ? {} : { Assumptions: assumptions }),
       ...(skipped.length === 0 ? {} : { Skipped: skipped }),
     };
-  }
-
-  /** Restores symlinks and quotas, and finds the guest if it still runs. @returns The failures; the rows stay. */
-  private async bringBack({ found }: Recovered): Promise<Fault[]> {
-    const instance: InstanceRecord = this.store.readNow((view) => getInstance(view, found.project, found.name));
-    try {
-      await this.relinks.relink(this.specs.volumeOf(instance));
-      await this.guests.findAgain(instance);
-      return [];
-    } catch (error) {
-      this.log.error({ err: error, instance: found.name, project: found.project }, 'could not recover an instance completely');
-      return [faultFrom(`Failed importing instance ${quote(found.name)} in project ${quote(found.project)}`, error)];
-    }
   }
 }
 

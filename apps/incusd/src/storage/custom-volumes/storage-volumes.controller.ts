@@ -1,27 +1,17 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
-import type { FastifyRequest } from 'fastify';
-import { Readable } from 'node:stream';
-import { decode } from '@incus/api/values/decode.js';
 import { compileFilter } from '@incus/api/filter/filter.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { StorageVolumePost } from '@incus/api/storage/storage-volume.js';
-import { StorageVolumePostSchema, StorageVolumesPostSchema } from '@incus/api/storage/storage-volume.schema.js';
+import { StorageVolumePostSchema } from '@incus/api/storage/storage-volume.schema.js';
 import { type Caller, link } from '../../access/caller.js';
-import { readJson } from '../../http/body.js';
 import { accepted, created, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../http/request.js';
+import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../http/request.js';
 import { FullVolumesService } from '../volume-listing/full-volumes.service.js';
 import { storageVolumeEtag, StorageVolumesService } from './storage-volumes.service.js';
-import { VolumeImportService } from '../volume-exports/volume-import.service.js';
-import { VolumeCopyService } from '../volume-copies/volume-copy.service.js';
-import { VolumeSinkService } from '../volume-migration/volume-sink.service.js';
 import { VolumeSourceService } from '../volume-migration/volume-source.service.js';
 import type { NamedVolume } from '../core/volume-names.js';
 import { VolumeOfPath } from '../core/volume-of-path.js';
 import { VolumeMoveService } from '../volume-copies/volume-move.service.js';
-import { MemberVolumeCopies } from '../volume-migration/member-volume-copies.js';
-import { RemoteVolumeCopies } from '../volume-migration/remote-volume-copies.js';
 import { MemberVolumeMoves } from '../volume-migration/member-volume-moves.js';
 
 @Controller('1.0/storage-pools/:pool/volumes')
@@ -29,14 +19,9 @@ export class StorageVolumesController {
   constructor(
     @Inject(StorageVolumesService) private readonly volumes: StorageVolumesService,
     @Inject(FullVolumesService) private readonly full: FullVolumesService,
-    @Inject(VolumeImportService) private readonly imports: VolumeImportService,
     @Inject(VolumeSourceService) private readonly sources: VolumeSourceService,
-    @Inject(VolumeSinkService) private readonly sinks: VolumeSinkService,
-    @Inject(VolumeCopyService) private readonly copies: VolumeCopyService,
     @Inject(VolumeMoveService) private readonly moves: VolumeMoveService,
-    @Inject(MemberVolumeCopies) private readonly members: MemberVolumeCopies,
     @Inject(MemberVolumeMoves) private readonly memberMoves: MemberVolumeMoves,
-    @Inject(RemoteVolumeCopies) private readonly remote: RemoteVolumeCopies,
   ) {}
 
   @Get()
@@ -52,23 +37,6 @@ export class StorageVolumesController {
     @PathName('type') type: string,
   ): Promise<Reply> {
     return this.list(caller, query, pool, type);
-  }
-
-  @Post()
-  @RouteConfig({ body: 'stream' })
-  create(@CallerOf caller: Caller, @HttpRequest request: FastifyRequest, @PathName('pool') pool: string): Promise<Reply> {
-    return this.createOf(caller, request, pool, undefined);
-  }
-
-  @Post(':type')
-  @RouteConfig({ body: 'stream' })
-  createTyped(
-    @CallerOf caller: Caller,
-    @HttpRequest request: FastifyRequest,
-    @PathName('pool') pool: string,
-    @PathName('type') type: string,
-  ): Promise<Reply> {
-    return this.createOf(caller, request, pool, type);
   }
 
   @Get(':type/:volume')
@@ -119,29 +87,6 @@ export class StorageVolumesController {
         : kept.map((volume) => link(volume.project, 'storage-pools', pool, 'volumes', volume.type, ...addressOf(volume.name))),
     );
   }
-
-  /** The same address takes uploads, told apart by their type. */
-  private async createOf(caller: Caller, request: FastifyRequest, pool: string, type: string | undefined): Promise<Reply> {
-    if (request.headers['content-type'] === 'application/octet-stream') {
-      const body = (request.body as Readable | undefined) ?? Readable.from([]);
-      const name = headerValue(request, 'x-incus-name');
-      const kind = request.headers['x-incus-type'];
-      if (kind === 'iso') return accepted(await this.imports.iso(caller, pool, body, name));
-      return accepted(await this.imports.backupOrDisk(caller, pool, body, name, kind === 'disk'));
-    }
-    const decoded = decode(StorageVolumesPostSchema, await readJson(request));
-    const post = type === undefined ? decoded : { ...decoded, type };
-    if (post.source.type === 'migration') {
-      await this.remote.requireHeldHere(caller, pool, post);
-      return accepted(await this.sinks.begin(caller, pool, post));
-    }
-    if (post.source.name !== '') {
-      const elsewhere = (await this.remote.passOn(caller, pool, post)) ?? (await this.members.copy(caller, pool, post));
-      return accepted(elsewhere ?? (await this.copies.copy(caller, pool, post)));
-    }
-    await this.volumes.create(caller, pool, post);
-    return sync();
-  }
 }
 
 /** VOLUME, or VOLUME/SNAPSHOT. */
@@ -149,7 +94,3 @@ function addressOf(name: string): string[] {
   const { parent, snapshot } = splitSnapshotName(name);
   return snapshot === undefined ? [parent] : [parent, 'snapshots', snapshot];
 }
-
-/** Names are sent as they are, in whatever bytes they have. */
-const headerValue = (request: FastifyRequest, name: string): string =>
-  Buffer.from(String(request.headers[name] ?? ''), 'latin1').toString('utf8');

@@ -11,7 +11,6 @@ import { InstanceSnapshotKind } from '../../instances/snapshots/instance-snapsho
 import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
 import type { SnapshotKind } from './snapshot-kind.js';
 import { SnapshotScheduler } from './snapshot-scheduler.js';
-import { SnapshotSweeper } from './snapshot-sweeper.js';
 import { Snapshots } from './snapshots.js';
 
 /** A clock that moves only when the test sets it. */
@@ -64,8 +63,7 @@ const AT = new Date(2041, 5, 15, 12, 30, 20);
 const schedulerOf = (memberId: number): SnapshotScheduler => {
   const [operations, snapshots] = [slice.get(OperationsService), slice.get(Snapshots)];
   const member = { id: memberId };
-  const sweeper = new SnapshotSweeper(slice.store, member, operations, snapshots);
-  return new SnapshotScheduler(slice.store, clock, member, operations, snapshots, sweeper, pino({ level: 'silent' }));
+  return new SnapshotScheduler(slice.store, clock, member, operations, snapshots, pino({ level: 'silent' }));
 };
 
 beforeEach(() => {

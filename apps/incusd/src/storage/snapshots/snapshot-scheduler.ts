@@ -10,7 +10,6 @@ import { StoreOf } from '../../store.port.js';
 import { isAllowed } from '../core/restrictions.js';
 import type { SnapshotKind, SnapshotOwner } from './snapshot-kind.js';
 import { isScheduled, minuteOf } from './snapshot-schedule.js';
-import { SnapshotSweeper } from './snapshot-sweeper.js';
 import { Snapshots } from './snapshots.js';
 
 const MINUTE_MS = 60_000;
@@ -37,7 +36,6 @@ export class SnapshotScheduler {
     @ThisMemberOf private readonly thisMember: Pick<ThisMember, 'id'>,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
-    @Inject(SnapshotSweeper) private readonly sweeper: SnapshotSweeper,
     @Log private readonly log: Log,
   ) {}
 
@@ -64,9 +62,26 @@ export class SnapshotScheduler {
 
   /** Checks all owners once. Expired snapshots are deleted first, to free space. */
   async tick(kinds: readonly SnapshotKind[]): Promise<void> {
-    for (const kind of kinds) await this.sweeper.sweep(kind, this.clock.nowMs(), this.stopping.signal);
+    for (const kind of kinds) await this.deleteExpired(kind, this.clock.nowMs());
     const minutes = this.nextMinutes();
     for (const kind of kinds) await this.takeDue(kind, minutes);
+  }
+
+  private async deleteExpired(kind: SnapshotKind, nowMs: number): Promise<void> {
+    const isExpired = (expiresAt: string): boolean => Date.parse(expiresAt) > 0 && Date.parse(expiresAt) <= nowMs;
+    const expired = this.store.readNow((view) =>
+      kind
+        .expiring(view, this.thisMember.id)
+        .filter(({ expiresAt }) => isExpired(expiresAt))
+        .map((snapshot) => ({ snapshot, owner: kind.owner(view, snapshot.ownerId) })),
+    );
+    await runScheduled(this.operations, {
+      description: kind.texts.expire,
+      items: expired,
+      name: ({ owner, snapshot }) => `${kind.shown(owner)}/${snapshot.name}`,
+      work: ({ owner, snapshot }) => this.snapshots.remove(undefined, kind, owner, snapshot),
+      stopping: this.stopping.signal,
+    });
   }
 
   private async takeDue(kind: SnapshotKind, minutes: readonly number[]): Promise<void> {

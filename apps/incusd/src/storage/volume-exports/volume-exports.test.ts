@@ -7,7 +7,9 @@ import type { StorageVolume, StorageVolumeBackup, StorageVolumeSnapshot } from '
 import { Fault } from '@incus/base/fault.js';
 import type { FakeStep } from '@incus/drivers/storage/fake/fake-steps.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { ExportRecovery } from '../exports/export-recovery.js';
 import { ExportSweeper } from '../exports/export-sweeper.js';
+import { VolumeExportKind } from './volume-export-kind.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -122,7 +124,9 @@ describe('a backup', () => {
   test('without a file is deleted together with all others like it, in one transaction', async () => {
     for (const name of ['a', 'b', 'kept']) expect(await backup({ name })).toBe('');
     for (const name of ['a', 'b']) rmSync(folder('custom', 'pool', 'default_v', name));
-    const commits = await slice.commitsTo('storage_volumes_backups', () => slice.get(ExportSweeper).removeHalfMade());
+    const commits = await slice.commitsTo('storage_volumes_backups', () =>
+      slice.get(ExportRecovery).removeHalfMade([slice.get(VolumeExportKind)]),
+    );
     expect([await names(), commits]).toEqual([['kept'], 1]);
   });
 
@@ -130,7 +134,7 @@ describe('a backup', () => {
     for (const name of ['loop', 'missing']) expect(await backup({ name })).toBe('');
     for (const name of ['loop', 'missing']) rmSync(folder('custom', 'pool', 'default_v', name));
     symlinkSync('loop', folder('custom', 'pool', 'default_v', 'loop'));
-    await slice.get(ExportSweeper).removeHalfMade();
+    await slice.get(ExportRecovery).removeHalfMade([slice.get(VolumeExportKind)]);
     expect(await names()).toEqual(['loop']);
   });
 
