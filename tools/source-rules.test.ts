@@ -1,9 +1,43 @@
 /** Rules for the sources that the linter cannot express. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import ts from '@typescript/typescript6';
 
 const ROOT = join(import.meta.dirname, '..');
+
+const ARGUMENTS_MAX = 6;
+
+/** The constructors that are still too long, with their number of arguments. Never add a line or raise a number: split the class by job. */
+const LONG_CONSTRUCTORS: Readonly<Record<string, number>> = {
+  'apps/incusd/src/healing/shared-instances.ts': 7,
+  'apps/incusd/src/instances/create/instance-create.service.ts': 7,
+  'apps/incusd/src/instances/lifecycle/guest-end.service.ts': 7,
+  'apps/incusd/src/instances/lifecycle/instance-power.service.ts': 7,
+  'apps/incusd/src/instances/lifecycle/instance-start.service.ts': 7,
+  'apps/incusd/src/instances/lifecycle/maintenance-power.service.ts': 7,
+  'apps/incusd/src/instances/migration/copy/copy-refresh.service.ts': 7,
+  'apps/incusd/src/instances/migration/copy/instance-copy.service.ts': 7,
+  'apps/incusd/src/instances/migration/ends/move-ends.ts': 9,
+  'apps/incusd/src/instances/migration/move/move-checks.ts': 8,
+  'apps/incusd/src/instances/migration/move/move-departure.ts': 7,
+  'apps/incusd/src/instances/migration/move/move-requests.ts': 7,
+  'apps/incusd/src/instances/migration/refresh/instance-refresh.service.ts': 9,
+  'apps/incusd/src/instances/migration/server/migration-source.service.ts': 8,
+  'apps/incusd/src/instances/migration/server/server-handover.service.ts': 8,
+  'apps/incusd/src/instances/migration/server/sink-refresh.ts': 7,
+  'apps/incusd/src/instances/nbd/nbd.service.ts': 7,
+  'apps/incusd/src/instances/startup/instance-autostart.ts': 8,
+  'apps/incusd/src/instances/startup/instance-handlers.ts': 7,
+  'apps/incusd/src/storage/custom-volumes/held-volumes.ts': 7,
+  'apps/incusd/src/storage/instance-volumes/instance-volumes.service.ts': 8,
+  'apps/incusd/src/storage/pools/storage-pools.service.ts': 7,
+  'apps/incusd/src/storage/volume-copies/volume-copy.service.ts': 7,
+  'apps/incusd/src/storage/volume-copies/volume-move.service.ts': 7,
+  'apps/incusd/src/storage/volume-migration/member-volume-moves.ts': 7,
+  'apps/incusd/src/storage/volume-migration/volume-sink.service.ts': 7,
+  'libs/cluster/src/runtime/worker/group-member.ts': 7,
+};
 
 /** The paths and texts of the TypeScript sources below a directory, without tests. */
 const sourcesIn = (directory: string): { path: string; text: string }[] =>
@@ -14,4 +48,20 @@ const sourcesIn = (directory: string): { path: string; text: string }[] =>
 test('the daemon reads the time with clock.now() or clock.timestamp(), never with new Date()', () => {
   const offenders = sourcesIn('apps/incusd/src').filter(({ text }) => text.includes('new Date()'));
   expect(offenders.map(({ path }) => path)).toEqual([]);
+});
+
+function mostArguments(node: ts.Node): number {
+  let most = ts.isConstructorDeclaration(node) ? node.parameters.length : 0;
+  node.forEachChild((child) => void (most = Math.max(most, mostArguments(child))));
+  return most;
+}
+
+test('only the listed constructors take more than six arguments, and the list has no stale entry', () => {
+  const found = ['apps', 'libs']
+    .flatMap((parent) => readdirSync(join(ROOT, parent)).map((name) => join(parent, name, 'src')))
+    .filter((directory) => existsSync(join(ROOT, directory)))
+    .flatMap(sourcesIn)
+    .filter(({ text }) => text.includes('constructor('))
+    .map(({ path, text }) => [path, mostArguments(ts.createSourceFile(path, text, ts.ScriptTarget.Latest))] as const);
+  expect(Object.fromEntries(found.filter(([, count]) => count > ARGUMENTS_MAX))).toEqual(LONG_CONSTRUCTORS);
 });
