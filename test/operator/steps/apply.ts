@@ -5,8 +5,8 @@ import { newInstance, removeInstance } from './instances.js';
 import { inProject, type StepKind } from './step.js';
 import { newVolume } from './volumes.js';
 
-function documents(instance: Place, volume: Place, note: string, state: string): string {
-  const root = { type: 'disk', path: '/', pool: instance.pool };
+function documents(instance: Place & Pick<Instance, 'type'>, volume: Place, note: string, state: string): string {
+  const root = { type: 'disk', path: '/', pool: instance.pool, ...(instance.type === 'virtual-machine' ? { size: '1MiB' } : {}) };
   const disk1 = { type: 'disk', path: '/disk1', pool: volume.pool, source: volume.name };
   const objects = [
     { kind: 'volume', name: volume.name, pool: volume.pool, location: volume.member },
@@ -23,12 +23,14 @@ function documents(instance: Place, volume: Place, note: string, state: string):
   return objects.map((one) => `--- ${JSON.stringify(one)}`).join('\n');
 }
 
-/** What the set has created and no longer describes. */
+/** What the set has created and no longer describes. A volume with the described name stays on any member. */
 function prunable(world: World, instance: Place, volume: Place): { instances: Instance[]; volumes: Volume[] } {
   const isOfSet = ({ project, hints }: Instance | Volume): boolean => project === instance.project && hints.isApplied === true;
   return {
     instances: Object.values(world.instances).filter((one) => isOfSet(one) && one.name !== instance.name),
-    volumes: Object.values(world.volumes).filter((one) => isOfSet(one) && volumeKey(one) !== volumeKey(volume)),
+    volumes: Object.values(world.volumes).filter(
+      (one) => isOfSet(one) && volumeKey({ ...one, member: volume.member }) !== volumeKey(volume),
+    ),
   };
 }
 
@@ -38,7 +40,7 @@ export const APPLY_STEPS: Record<string, StepKind> = {
     route: 'POST /1.0/x-plans/apply',
     choose(choice) {
       const wanted = choice.instancePlace();
-      const { project, name, pool, member } = choice.world.instances[instanceKey(wanted)] ?? wanted;
+      const { project, name, pool, member, type } = choice.world.instances[instanceKey(wanted)] ?? newInstance(wanted, 'container');
       const [place, volume] = [
         { project, name, pool, member },
         { ...choice.volumePlace(), project, member },
@@ -46,7 +48,7 @@ export const APPLY_STEPS: Record<string, StepKind> = {
       const [note, status, prune] = [choice.name('n', 1000), choice.of(['Running', 'Stopped']), choice.flag('--prune --yes')];
       return {
         command: `apply -f - --set site ${prune} ${inProject(place)}`,
-        input: documents(place, volume, note, status.toLowerCase()),
+        input: documents({ ...place, type }, volume, note, status.toLowerCase()),
         isAlone: true,
         isRepeated: true,
         effect(world) {

@@ -96,8 +96,7 @@ export class ClusteredNetworks {
       known: findNetwork(view, this.thisMember.name, project, post.name),
       taken: networkSubnets(view),
     }));
-    if (known?.state === 'errored' && Object.keys(post.config).length > 0)
-      throw new Fault('internal', 'Network already partially created. Please do not specify any global config when re-running create');
+    refuseConfigOfRetry(known, post);
     const config = known?.state === 'errored' ? {} : withoutEmpty(await driver.fill(post.name, post.config, taken));
     for (const { name } of await store.read(listServers))
       driver.validate(post.name, { ...known?.config, ...config, ...post.x_member_config?.[name] });
@@ -125,6 +124,8 @@ export class ClusteredNetworks {
     checkMemberConfigs(tx, configs, MEMBER_NETWORK_KEYS);
     const configOf = (member: string): ConfigMap => ({ ...config, ...configs[member] });
     const network = findNetwork(tx, me, project, post.name);
+    // A parallel request may have stored it since the first check.
+    refuseConfigOfRetry(network, post);
     for (const member of members)
       requireFreeParent(tx, member, {
         ...{ name: post.name, project, type },
@@ -154,4 +155,9 @@ export class ClusteredNetworks {
     await setNetworkState(tx, network.id, 'errored');
     return { id: network.id, isNew: false };
   }
+}
+
+function refuseConfigOfRetry(network: { readonly state: string } | undefined, { config }: NetworksPost): void {
+  if (network?.state === 'errored' && Object.keys(config).length > 0)
+    throw new Fault('internal', 'Network already partially created. Please do not specify any global config when re-running create');
 }

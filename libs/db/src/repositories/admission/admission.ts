@@ -12,6 +12,7 @@ import { findProject } from '../projects/projects.repository.js';
 import type { StorageVolumeRecord, VolumeKey } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
+import { requireNetworks } from './network-claims.js';
 import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAllowed, requireVolumeOptions } from './project-rules.js';
 import { isExclusive, requireVolumes } from './volume-claims.js';
 import { holdersOf, instancesNaming, volumeDisks } from './disk-volumes.js';
@@ -30,10 +31,12 @@ export function requireInstanceAllowed(view: View, { before, after }: Change<Jud
   });
 }
 
-/** @throws Fault `invalid`, or `not-found` for a missing custom volume */
+/** @throws Fault `invalid`, or `not-found` for a missing custom volume or network */
 export function admitInstance(view: View, change: Change<JudgedInstance>): void {
   requireInstanceAllowed(view, change);
   requireVolumes(view, [change]);
+  const { before, after, isRestore = false } = change;
+  if (!isRestore) requireNetworks(view, after.project, before?.expandedDevices, after.expandedDevices);
 }
 
 /** Judges a profile, and what its instances become with it. @throws Fault as {@link admitInstance} */
@@ -54,6 +57,7 @@ export function admitProfile(view: View, project: string, profile: Change<Counte
     requireProjectRules(view, name, attempted, { instances, profile: name === project ? profile : undefined });
   }
   requireVolumes(view, users);
+  requireNetworks(view, project, profile.before?.devices, profile.after.devices);
 }
 
 const projectsUsing = (view: View, profileId: number): string[] =>

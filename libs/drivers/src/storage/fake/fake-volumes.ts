@@ -132,7 +132,10 @@ export class FakeVolumes implements Volumes {
     const path = volumePath(pool, volume);
     await rename(path, formerOf(path));
     this.trees.delete(path);
-    await makeVolume(pool, volume);
+    await makeVolume(pool, volume).catch(async (error: unknown) => {
+      await this.undoRestore(pool, volume);
+      throw error;
+    });
   }
 
   async finishRestore(pool: PoolSpec, volume: VolumeRef): Promise<void> {
