@@ -1,5 +1,8 @@
 /** One configuration for every kind of test; the projects differ only in where their files are. */
 
+// Test processes and their daemons inherit it. See `changes/ordered-locks.ts` of the daemon.
+process.env['INCUS_TEST_LOCK_ORDER'] ??= '1';
+
 /** @type {Record<string, string[]>} */
 export const DIRECTORIES = {
   unit: ['libs', 'apps', 'tools', 'test/engines', 'test/operator'],

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom } from '@incus/base/fault.js';
-import { Locks } from '@incus/base/locks.js';
 import { Undo } from '@incus/base/undo.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
+import { OrderedLocks } from './ordered-locks.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { Journal } from './journal.js';
@@ -47,7 +47,7 @@ const nounOf = ({ kind }: JournalRecord): string => (kind.endsWith('snapshot') ?
 /** Runs changes of pools and rows, whole or not at all. See "A change" in docs/architecture.md. */
 @Injectable()
 export class ChangeRunner {
-  private readonly names = new Locks<Subject>();
+  private readonly names = new OrderedLocks<Subject>('instance name');
 
   constructor(
     @StoreOf private readonly store: Store,

@@ -12,9 +12,8 @@ export interface LockDeadline {
 }
 
 /** @param refusal Called when the time is up. Undefined extends the wait. */
-export const lockWait =
-  ({ timeoutMs, signal }: LockDeadline, refusal: () => Fault | undefined): LockWait =>
-  (giveUp) => {
+export function lockWait({ timeoutMs, signal }: LockDeadline, refusal: () => Fault | undefined): LockWait {
+  const wait: LockWait = (giveUp) => {
     const expire = (): void => {
       const fault = refusal();
       if (fault === undefined) timer?.refresh();
@@ -29,3 +28,8 @@ export const lockWait =
       signal?.removeEventListener('abort', cancel);
     };
   };
+  return Object.assign(wait, { timeoutMs });
+}
+
+export const hasDeadline = (wait: LockWait | undefined): boolean =>
+  wait !== undefined && 'timeoutMs' in wait && wait.timeoutMs !== undefined;

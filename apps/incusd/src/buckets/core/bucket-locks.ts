@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Locks } from '@incus/base/locks.js';
 import type { BucketName } from '@incus/db/repositories/storage/storage-bucket-rows.js';
+import { OrderedLocks } from '../../changes/ordered-locks.js';
 import { bucketSubject } from '../../changes/records.js';
 import { Recovery } from '../../changes/recovery.js';
 
 /** Serializes the changes of a bucket. Taking a lock recovers the bucket's pending changes. */
 @Injectable()
 export class BucketLocks {
-  private readonly locks = new Locks();
+  private readonly locks = new OrderedLocks('bucket');
 
   constructor(@Inject(Recovery) private readonly recovery: Recovery) {}
 

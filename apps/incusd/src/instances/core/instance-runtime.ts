@@ -4,8 +4,8 @@ import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { type InstanceRecord, findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import { Locks } from '@incus/base/locks.js';
 import type { Store } from '@incus/db/store/store.js';
+import { OrderedLocks } from '../../changes/ordered-locks.js';
 import { clock } from '../../clock.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
@@ -77,7 +77,7 @@ export interface LockOptions {
 @Injectable()
 export class InstanceRuntime {
   private readonly running = new Map<number, Running>();
-  private readonly locks = new Locks<number>();
+  private readonly locks = new OrderedLocks<number>('instance');
   private readonly activities = new Map<number, Activity>();
   private readonly nbdLocks = new Map<number, { readonly lock: NbdLock; readonly refused: readonly Activity[] }>();
   private readonly waiting = new Map<number, (() => void)[]>();

@@ -1,8 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, notFound } from '@incus/base/fault.js';
-import { type LockWait, Locks } from '@incus/base/locks.js';
+import type { LockWait } from '@incus/base/locks.js';
 import { findVolumeById, type StorageVolumeRecord, type VolumeKey } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store } from '@incus/db/store/store.js';
+import { OrderedLocks } from '../../changes/ordered-locks.js';
 import { Journal } from '../../changes/journal.js';
 import { LOCK_TIMEOUT_MS, type LockDeadline, lockWait } from '../../changes/lock-wait.js';
 import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
@@ -35,7 +36,7 @@ const waitFor = ({ name }: Locked, deadline: LockDeadline): LockWait =>
  */
 @Injectable()
 export class VolumeLocks {
-  private readonly locks = new Locks();
+  private readonly locks = new OrderedLocks('volume');
   private readonly nbdLocks = new Map<string, NbdLock>();
 
   constructor(

@@ -66,8 +66,8 @@ export class DependentMoves {
     };
     const held = moves.flatMap(({ from, to }) => [from, to]);
     return nested(
-      moves,
-      ({ from }, inner) => this.backups.exclusive(volumeOwner(from.id), inner),
+      moves.map(({ from }) => volumeOwner(from.id)).sort(),
+      (owner, inner) => this.backups.exclusive(owner, inner),
       () => this.locks.runAll(held, moveAll, { urgent: 'move' }),
     );
   }

@@ -2,11 +2,11 @@ import { randomBytes } from 'node:crypto';
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { Locks } from '@incus/base/locks.js';
+import { OrderedLocks } from '../../changes/ordered-locks.js';
 import { Settings } from '../../config/settings.js';
 import { DaemonFolders } from '../core/daemon-folders.js';
 import type { ExportPlace } from '../core/export-place.js';
-import type { OwnerKey } from '../core/owner-key.js';
+import { isInstanceOwner, type OwnerKey } from '../core/owner-key.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { conflict } from '@incus/base/fault.js';
 
@@ -21,7 +21,9 @@ const WORKING_PREFIX = 'incus_backup_';
  */
 @Injectable()
 export class ExportFiles {
-  private readonly locks = new Locks();
+  private readonly ofInstances = new OrderedLocks('instance exports');
+  /** Also of buckets. */
+  private readonly ofVolumes = new OrderedLocks('volume exports');
 
   constructor(
     @Inject(DaemonFolders) private readonly folders: DaemonFolders,
@@ -35,7 +37,7 @@ export class ExportFiles {
 
   /** One at a time for the backups of one owner, and none while all of them move to another volume. */
   exclusive<T>(owner: OwnerKey, work: () => Promise<T>): Promise<T> {
-    return this.locks.run(owner, () => this.use(work));
+    return (isInstanceOwner(owner) ? this.ofInstances : this.ofVolumes).run(owner, () => this.use(work));
   }
 
   /** Runs `work`, which reads or writes files of backups, while they stay where they are. */
