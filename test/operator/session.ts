@@ -13,6 +13,7 @@ import { emptyArchive, emptyWorld, Impossible, isEmpty, MEMBERS, type State } fr
 /** A member may finish its clean-up after the reply, and recovers in the background after a restart. */
 const CLEAN_UP_MS = 5_000;
 const RECOVERY_MS = 45_000;
+const LATE_REQUEST_MS = 3_000;
 const BUG = /internal (server )?error|unexpected error|SQLITE_|TypeError|invariant/i;
 /** With all members up, no error of the system reaches the user either. */
 const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
@@ -83,6 +84,8 @@ export class Session {
     const running = Promise.all(commands.map((command) => this.attempt(command)));
     if (disturbance === undefined) return running;
     const [ran] = await Promise.all([running, disturb(this.cluster, disturbance, running)]);
+    // A member that continues still runs the requests that had reached it. Nothing shows when those without an operation have ended.
+    if (disturbance.signal === 'SIGSTOP' && ran.some(({ result }) => result === 'unknown')) await pause(LATE_REQUEST_MS);
     await untilIdle(this.cluster, members);
     return Promise.all(
       ran.map(async (one) => {

@@ -7,6 +7,7 @@ type Field = 'member' | 'pool' | 'project';
 
 /** Whether its volumes may keep an instance from going there. */
 function isHeldBack(world: World, instance: Instance, field: Field, value: string, flags: string): boolean {
+  if (flags.includes('--instance-only') && !isEmpty(instance.dependents) && !isEmpty(instance.snapshots)) return true;
   if (field === 'project') return Object.values(instance.disks).some((key) => !isDependent(world, key));
   if (field === 'pool') return value === SHARED_POOL && !isEmpty(instance.dependents);
   if (localVolumesOf(world, instance).length === 0) return false;

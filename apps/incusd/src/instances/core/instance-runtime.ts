@@ -220,10 +220,10 @@ export class InstanceRuntime {
     return this.locks.untilFree(id);
   }
 
-  /** Runs a whole move, with its steps after the lock is released. Requests that find the instance gone wait for its end. */
+  /** Runs a whole move after the earlier ones, with its steps outside the lock. Requests that find the instance gone wait for its end. */
   async moving(id: number, move: () => Promise<void>): Promise<void> {
-    const running = move();
-    const all = Promise.allSettled([this.moves.get(id), running]);
+    const running = this.moves.get(id)?.then(move) ?? move();
+    const all = Promise.allSettled([running]);
     this.moves.set(id, all);
     void all.then(() => this.moves.get(id) === all && this.moves.delete(id));
     await running;

@@ -70,10 +70,11 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
     return this.mounts.usable(this.specs.volumeOf(instance).pool).driver.backups !== undefined;
   }
 
-  async pack({ id }: InstanceRecord, order: PackOrder): Promise<void> {
+  async pack({ id, project, name }: InstanceRecord, order: PackOrder): Promise<void> {
     const { packed } = await this.runtime.exclusive(id, 'describe', async () => {
       await this.runtime.recover(id);
       const instance = this.store.readNow((view) => this.owner(view, id));
+      if (instance.project !== project || instance.name !== name) throw notFound('Instance not found');
       return { packed: this.runtime.exports.run(instance, order.signal, (signal) => this.packAll(instance, { ...order, signal })) };
     });
     await packed;

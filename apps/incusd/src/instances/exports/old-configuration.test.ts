@@ -166,3 +166,18 @@ test('the restrictions of a project apply to a missing network', async () => {
   await must('POST', 'projects', { name: 'tenant', config });
   expect((await importAs('user', file, 'tenant')).error).toMatch(/not allowed|forbidden/i);
 });
+
+test('a snapshot does not get the namesake of its volume after one of the two has moved to a different project', async () => {
+  await must('POST', 'projects', { name: 'apart', config: { 'features.profiles': 'false' } });
+  for (const name of ['stays', 'leaves']) await must('POST', VOLUMES, { name });
+  await must('POST', `${VOLUMES}?project=apart`, { name: 'stays' });
+  await createWithSnapshot('moved', { data: disk('stays') });
+  await createWithSnapshot('left', { data: disk('leaves') });
+  for (const name of ['moved', 'left']) await setDevices(name, {});
+
+  await must('POST', 'instances/moved', { migration: true, project: 'apart' });
+  expect((await attempt('PUT', 'instances/moved?project=apart', { restore: 's' })).warning).toContain('is out of reach');
+  await must('POST', `${VOLUMES}/leaves`, { name: 'leaves', pool: 'pool', project: 'apart' });
+  await must('POST', VOLUMES, { name: 'leaves' });
+  expect((await restore('left')).warning).toContain('is out of reach');
+});

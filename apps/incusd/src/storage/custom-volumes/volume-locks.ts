@@ -67,12 +67,15 @@ export class VolumeLocks {
     return this.locks.run(keyOf(volume), work, waitFor(volume, { timeoutMs: LOCK_TIMEOUT_MS }));
   }
 
-  /** For uses that hold no lock, such as file access and attaching. Waits for a restore that may still be undone. */
+  /** For uses that hold no lock, such as file access and attaching. Waits for a rename, a move or a restore that may still be undone. */
   async beforeUse(volume: Locked): Promise<void> {
     const subject = volumeSubject(volume);
     const isUndecided = this.journal
-      .list('volume-restore')
-      .some((one) => one.decidedBy !== undefined && volumeSubject(one.volume) === subject);
+      .list('volume-restore', 'volume-rename')
+      .some(
+        (one) =>
+          volumeSubject(one.volume) === subject && (one.kind === 'volume-rename' ? this.journal.isOpen(one) : one.decidedBy !== undefined),
+      );
     await (isUndecided ? this.run(volume, () => Promise.resolve()) : this.recovery.beforeUse(subject));
   }
 

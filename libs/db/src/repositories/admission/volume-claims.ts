@@ -74,7 +74,7 @@ export function unreached(volumes: DiskVolumes, owner: DiskOwner, disk: ConfigMa
   const plain = unmarked(disk);
   if (plain !== undefined)
     return invalid(
-      `Volume ${quote(volumeNameOf(plain))} was deleted, and a new volume of that name is a different one. To use the new volume, set "source" of the disk to ${quote(plain['source'] ?? '')}. Otherwise remove the disk`,
+      `Volume ${quote(volumeNameOf(plain))} was deleted or is out of reach, and its name may now be that of a different volume. To use the volume with that name, set "source" of the disk to ${quote(plain['source'] ?? '')}. Otherwise remove the disk`,
     );
   const elsewhere = volumes.meantBy(owner, disk);
   if (elsewhere !== undefined)

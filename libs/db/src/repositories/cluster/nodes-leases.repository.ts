@@ -1,6 +1,7 @@
 import { conflict } from '@incus/base/fault.js';
 import type { Tx, View } from '../../store/store.js';
 import { refuseWitness } from './witnesses.js';
+import { markDisksOfMoved } from '../storage/volume-users.js';
 
 /**
  * Instances on pools that members share, and those with copies, may be started by another member when theirs is lost, and never run
@@ -62,8 +63,9 @@ export function takeInstance(tx: Tx, fence: Pick<FenceRecord, 'nodeId' | 'token'
 
 /** As {@link takeInstance}, by its own member, in a pool that fences. */
 export function giveInstance(tx: Tx, fromNodeId: number, instanceId: number, toNodeId: number): void {
-  const volume = tx.get<{ id: number }>(
-    `SELECT v.id FROM storage_volumes v JOIN instances i ON i.project_id = v.project_id AND i.name = v.name AND i.node_id = v.node_id
+  const volume = tx.get<{ id: number; project: string }>(
+    `SELECT v.id, (SELECT name FROM projects WHERE id = i.project_id) AS project
+     FROM storage_volumes v JOIN instances i ON i.project_id = v.project_id AND i.name = v.name AND i.node_id = v.node_id
      WHERE i.id = ? AND i.node_id = ? AND v.type IN (0, 3)`,
     instanceId,
     fromNodeId,
@@ -71,6 +73,7 @@ export function giveInstance(tx: Tx, fromNodeId: number, instanceId: number, toN
   if (volume === undefined) throw conflict('The instance is on another member');
   refuseWitness(tx, toNodeId, 'instances');
   tx.run('DELETE FROM instances_moves WHERE instance_id = ?', instanceId);
+  markDisksOfMoved(tx, instanceId, { project: volume.project, nodeId: fromNodeId }, { project: volume.project, nodeId: toNodeId });
   tx.run('UPDATE instances SET node_id = ? WHERE id = ?', toNodeId, instanceId);
   tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', toNodeId, volume.id);
 }

@@ -6,6 +6,7 @@ import { findInstanceById, type InstanceContent, type InstanceRecord, layersOf }
 import { effectiveProject } from '../projects/projects.repository.js';
 import { findStorageVolume } from '../storage/storage-volume-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
+import { markDisksOfMoved } from '../storage/volume-users.js';
 
 /**
  * A move is open from when it begins to when it is committed or called off, by whoever comes first: both ends may try either,
@@ -58,6 +59,7 @@ export function commitMove(
   const projectId = idOf(tx, 'projects', to.project, 'Project not found');
   const taken = tx.get('SELECT 1 FROM instances WHERE project_id = ? AND name = ? AND id <> ?', projectId, to.name, move.instanceId);
   if (taken !== undefined) throw conflict(`Instance "${to.name}" already exists`);
+  markDisksOfMoved(tx, before.id, before, { project: to.project, nodeId: move.targetNodeId });
   tx.run('UPDATE instances SET node_id = ?, project_id = ?, name = ? WHERE id = ?', move.targetNodeId, projectId, to.name, move.instanceId);
   tx.run(
     `UPDATE storage_volumes SET node_id = ?, storage_pool_id = ?, project_id = ?, name = ? WHERE name = ? AND type IN (0, 3)

@@ -5,7 +5,7 @@ import { requireBackupsAllowed, requireSnapshotsAllowed } from '../admission/pro
 import { storageVolumes } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { replaceConfig } from '../core/config-rows.js';
-import { followVolume, markDisksOfDeleted } from './volume-users.js';
+import { followVolume, markDisksLeftBy, markDisksOfDeleted } from './volume-users.js';
 
 export {
   findStorageVolume,
@@ -117,6 +117,7 @@ export async function moveStorageVolume(tx: Tx, id: number, to: Omit<VolumeKey, 
   const nodeId = to.nodeId ?? from.nodeId;
   admitVolumeMove(tx, from, to);
   if (nodeId !== undefined) refuseWitness(tx, nodeId, 'storage volumes');
+  markDisksLeftBy(tx, from, { ...to, nodeId });
   if (to.project === from.project) followVolume(tx, from, to);
   await tx.manager.update(
     storageVolumes,

@@ -5,6 +5,7 @@ import type { Tx, View } from '../../store/store.js';
 import { markedAsDeleted } from '../admission/deleted-volumes.js';
 import {
   type DeviceTable,
+  type DiskOwner,
   DiskVolumes,
   holdersOf,
   namesVolume,
@@ -15,7 +16,9 @@ import {
   withVolume,
 } from '../admission/disk-volumes.js';
 import { devicesJson, parseDevices, replaceDevices } from '../core/config-rows.js';
-import { membersOfVolume, type StorageVolumeRecord } from './storage-volume-rows.js';
+import { listInstanceSnapshots, setSnapshotDevices } from '../instances/instance-snapshots.repository.js';
+import { sharedDriverOf } from './remote-volumes.js';
+import { membersOfVolume, type StorageVolumeRecord, type VolumeKey } from './storage-volume-rows.js';
 
 /** An instance or profile with disk devices that attach a custom volume. */
 export interface VolumeUser {
@@ -84,6 +87,30 @@ export function markDisksOfDeleted(tx: Tx, volume: StorageVolumeRecord): void {
     // The snapshots of a copy still name the dependent volume of its source, and a restore gives them the copy's own.
     isDependentDisk(disk) && isDependentDisk(devicesOfParent(tx, snapshotId)[device]) ? disk : markedAsDeleted(disk),
   );
+}
+
+/** The same for a volume that moves to `to`, out of the reach of some snapshots. An instance that has it attached moves with it. */
+export function markDisksLeftBy(tx: Tx, volume: StorageVolumeRecord, to: Omit<VolumeKey, 'type'>): void {
+  const holders = new Set(holdersOf(tx, volume).map(({ id }) => id));
+  const isShared = sharedDriverOf(tx, to.pool) !== undefined;
+  const parent = `SELECT i.id, i.node_id AS nodeId FROM instances_snapshots o JOIN instances i ON i.id = o.instance_id WHERE o.id = ?`;
+  changeDisks(tx, 'instances_snapshots', volume, (disk, _device, snapshotId) => {
+    const { id, nodeId } = tx.get<{ id: number; nodeId: number }>(parent, snapshotId) ?? {};
+    const isReached = to.project === volume.project && (isShared || nodeId === to.nodeId);
+    return isReached || holders.has(id) ? disk : markedAsDeleted(disk);
+  });
+}
+
+/** The same for an instance that moves to where a disk of its snapshots would reach a different volume. */
+export function markDisksOfMoved(tx: Tx, instanceId: number, from: DiskOwner, to: DiskOwner): void {
+  const volumes = new DiskVolumes(tx);
+  for (const { id, devices } of listInstanceSnapshots(tx, instanceId)) {
+    const marked = volumeDisks(devices).flatMap(([name, disk]) => {
+      const [former, next] = [volumes.of(from, disk), volumes.of(to, disk)];
+      return former === undefined || next === undefined || former.id === next.id ? [] : [[name, markedAsDeleted(disk)] as const];
+    });
+    if (marked.length > 0) setSnapshotDevices(tx, id, { ...devices, ...Object.fromEntries(marked) });
+  }
 }
 
 function devicesOfParent(view: View, snapshotId: number): DevicesMap {

@@ -5,6 +5,7 @@ import { validatePoolConfig } from '../config/volume-config.js';
 import type { PoolResources, Pools } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';
 import type { StorageDriverDefinition } from '../driver.js';
+import { isReplicaName } from '../layout/replica-names.js';
 import { FOLDERS } from '../layout/volume-layout.js';
 import type { FakeSteps } from './fake-steps.js';
 import { exists } from './fake-trees.js';
@@ -46,7 +47,7 @@ export class FakePools implements Pools {
     // The fake does not track which member leaves a shared pool last.
     if ((await lstat(pool.path)).isSymbolicLink()) return rm(pool.path);
     for (const folder of Object.values(FOLDERS)) {
-      if (folder !== FOLDERS.image && (await readdir(join(pool.path, folder))).length > 0) {
+      if (folder !== FOLDERS.image && !(await readdir(join(pool.path, folder))).every(isReplicaName)) {
         throw conflict('The storage pool is currently in use', { folder });
       }
     }
