@@ -39,6 +39,8 @@ const snapshotsOf = (record: JournalRecord): readonly string[] =>
 function blocks(pending: JournalRecord, wanted: JournalRecord): boolean {
   if (pending.kind === 'instance-creation') return pending.volume.pool === placeOf(wanted).pool;
   if (pending.kind !== 'instance-snapshot' && pending.kind !== 'volume-snapshot') return true;
+  // The name may still lead to the wrong snapshot.
+  if (pending.replaces !== undefined) return true;
   return 'snapshot' in wanted ? snapshotsOf(wanted).includes(pending.snapshot) : !/-(restore|update)$/.test(wanted.kind);
 }
 

@@ -34,6 +34,12 @@ const STORED: { readonly [Kind in RecordKind]: readonly [Omit<JournalRecord<Kind
   'gateway-change': [{ bucket: place, change: { change: 'quota', id: 3 } }, 'gateway-bucket|presence||{"change":"quota","id":3}'],
 };
 
+test.each<JournalRecord>([
+  { kind: 'instance-snapshot', volume: root, snapshot: 's', replaces: { id: 3, aside: 'replaced-1' } },
+  { kind: 'volume-snapshot', volume, snapshot: 's', replaces: { id: 3, aside: 'replaced-1' } },
+  { kind: 'volume-restore', volume, decidedBy: { snapshot: 's', formerId: 3 } },
+])('the $kind record of a refresh reads back', (record) => expect(recordOf(rowOf(record))).toEqual(record));
+
 test.each(Object.entries(STORED))('a record of kind %s is stored as in release 0.2.0, and reads back', (kind, [fields, columns]) => {
   const record = { kind, ...fields } as JournalRecord;
   const row = rowOf(record);

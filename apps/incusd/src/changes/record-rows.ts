@@ -4,7 +4,16 @@
  */
 import type { JournalRow } from '@incus/db/local/journal-table.js';
 import { isVolumeContentType } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { CustomVolume, GatewayChange, Generation, JournalRecord, Place, RootVolume } from './records.js';
+import type {
+  ChangedSnapshot,
+  CustomVolume,
+  GatewayChange,
+  Generation,
+  JournalRecord,
+  Place,
+  ReplacedSnapshot,
+  RootVolume,
+} from './records.js';
 
 /** In the column `snapshot` of a restore. */
 const UPDATE = 'trial';
@@ -25,7 +34,7 @@ export function rowOf(record: JournalRecord): JournalRow {
     case 'instance-update':
       return row(record.volume, record.volume.type, 'restore', record.generation, UPDATE);
     case 'instance-snapshot':
-      return row(record.volume, record.volume.type, 'presence', '', record.snapshot);
+      return row(record.volume, record.volume.type, 'presence', record.replaces && JSON.stringify(record.replaces), record.snapshot);
     case 'instance-snapshot-rename':
       return row(record.volume, record.volume.type, 'rename', record.newName, record.snapshot);
     case 'instance-freeze':
@@ -41,7 +50,7 @@ export function rowOf(record: JournalRecord): JournalRow {
     case 'volume-restore':
       return row(record.volume, 'custom', 'restore', record.decidedBy && JSON.stringify(record.decidedBy));
     case 'volume-snapshot':
-      return row(record.volume, 'custom', 'presence', '', record.snapshot);
+      return row(record.volume, 'custom', 'presence', record.replaces && JSON.stringify(record.replaces), record.snapshot);
     case 'volume-snapshot-rename':
       return row(record.volume, 'custom', 'rename', record.newName, record.snapshot);
     case 'daemon-storage-move':
@@ -69,11 +78,16 @@ export function recordOf(stored: JournalRow): JournalRecord | undefined {
   return undefined;
 }
 
+/** Releases up to 0.2.0 ignore this value, and leave the replaced snapshot in the pool. */
+const replacedIn = (value: string): { readonly replaces?: ReplacedSnapshot } =>
+  value === '' ? {} : { replaces: JSON.parse(value) as ReplacedSnapshot };
+
 function instanceRecordOf({ kind, snapshot, value }: JournalRow, volume: RootVolume): JournalRecord | undefined {
   if (kind === 'departure' || kind === 'arrival') return { kind: 'instance-move', volume, end: kind, token: value };
   if (kind === 'freeze') return { kind: 'instance-freeze', volume };
   if (kind === 'restore') return { kind: snapshot === UPDATE ? 'instance-update' : 'instance-restore', volume, generation: value };
-  if (kind === 'presence') return snapshot === '' ? { kind: 'instance-creation', volume } : { kind: 'instance-snapshot', volume, snapshot };
+  if (kind === 'presence')
+    return snapshot === '' ? { kind: 'instance-creation', volume } : { kind: 'instance-snapshot', volume, snapshot, ...replacedIn(value) };
   if (kind !== 'rename') return undefined;
   return snapshot === ''
     ? { kind: 'instance-rename', volume, newName: value }
@@ -85,8 +99,8 @@ function volumeRecordOf({ kind, snapshot, value }: JournalRow, place: Place): Jo
   const volume: CustomVolume = { ...place, contentType: 'filesystem' };
   if (kind === 'clear') return { kind: 'daemon-storage-move', volume: place };
   if (kind === 'restore')
-    return { kind: 'volume-restore', volume, ...(value === '' ? {} : { decidedBy: JSON.parse(value) as Generation }) };
-  if (kind === 'presence' && snapshot !== '') return { kind: 'volume-snapshot', volume, snapshot };
+    return { kind: 'volume-restore', volume, ...(value === '' ? {} : { decidedBy: JSON.parse(value) as Generation | ChangedSnapshot }) };
+  if (kind === 'presence' && snapshot !== '') return { kind: 'volume-snapshot', volume, snapshot, ...replacedIn(value) };
   if (kind === 'presence')
     return { kind: 'volume-creation', volume: isVolumeContentType(value) ? { ...place, contentType: value } : volume };
   if (kind !== 'rename') return undefined;

@@ -23,6 +23,18 @@ export interface Generation {
   readonly generation: string;
 }
 
+/** A refresh of a custom volume is committed if the snapshot of this name no longer has this ID. The ID of a missing snapshot is 0. */
+export interface ChangedSnapshot {
+  readonly snapshot: string;
+  readonly formerId: number;
+}
+
+/** A snapshot whose name a refresh gives to a new one. Until the commit it stays in the pool under the name `aside`. */
+export interface ReplacedSnapshot {
+  readonly id: number;
+  readonly aside: string;
+}
+
 /** A change that may have reached a bucket gateway. It has no secret key. */
 export type GatewayChange =
   | { readonly change: 'creation'; readonly mark: string; readonly driver: string; readonly config: ConfigMap }
@@ -37,7 +49,7 @@ export interface RecordFields {
   'instance-restore': { readonly volume: RootVolume; readonly generation: string };
   /** A restore during which the guest runs on the new content. */
   'instance-update': { readonly volume: RootVolume; readonly generation: string };
-  'instance-snapshot': { readonly volume: RootVolume; readonly snapshot: string };
+  'instance-snapshot': { readonly volume: RootVolume; readonly snapshot: string; readonly replaces?: ReplacedSnapshot };
   'instance-snapshot-rename': { readonly volume: RootVolume; readonly snapshot: string; readonly newName: string };
   /** The guest is frozen for a copy. */
   'instance-freeze': { readonly volume: RootVolume };
@@ -47,8 +59,8 @@ export interface RecordFields {
   /** The name, project or pool changes. */
   'volume-rename': { readonly volume: CustomVolume; readonly to: Place };
   /** Without `decidedBy` the restore counts, if the pool has moved the new content into place. */
-  'volume-restore': { readonly volume: CustomVolume; readonly decidedBy?: Generation };
-  'volume-snapshot': { readonly volume: CustomVolume; readonly snapshot: string };
+  'volume-restore': { readonly volume: CustomVolume; readonly decidedBy?: Generation | ChangedSnapshot };
+  'volume-snapshot': { readonly volume: CustomVolume; readonly snapshot: string; readonly replaces?: ReplacedSnapshot };
   'volume-snapshot-rename': { readonly volume: CustomVolume; readonly snapshot: string; readonly newName: string };
   /** The volume has a copy of the daemon's images or exports, and is emptied unless the daemon uses it. */
   'daemon-storage-move': { readonly volume: Place };
@@ -91,8 +103,13 @@ export function subjectsOf(record: JournalRecord): readonly Subject[] {
       return [volumeSubject(record.volume)];
     case 'volume-rename':
       return [volumeSubject(record.volume), volumeSubject(record.to)];
-    case 'volume-restore':
-      return [volumeSubject(record.volume), ...(record.decidedBy === undefined ? [] : [dependentsSubject(record.decidedBy.instanceId)])];
+    case 'volume-restore': {
+      const { volume, decidedBy } = record;
+      return [
+        volumeSubject(volume),
+        ...(decidedBy !== undefined && 'instanceId' in decidedBy ? [dependentsSubject(decidedBy.instanceId)] : []),
+      ];
+    }
     case 'bucket-creation':
     case 'gateway-change':
       return [bucketSubject(record.bucket)];

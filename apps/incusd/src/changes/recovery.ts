@@ -22,8 +22,8 @@ export interface Failure {
 
 const isRename = ({ kind }: JournalRecord): boolean => kind === 'instance-rename' || kind === 'volume-rename';
 
-/** Renames come first, because the other records find their data by name. The snapshots of a custom volume need its content in place. */
-const rank = (record: JournalRecord): number => (isRename(record) ? 0 : record.kind.startsWith('volume-snapshot') ? 2 : 1);
+/** Renames come first, because the other records find their data by name. Snapshots need the content of their volume in place. */
+const rank = (record: JournalRecord): number => (isRename(record) ? 0 : 'snapshot' in record ? 2 : 1);
 
 const concerns = (record: JournalRecord, subjects: readonly Subject[]): boolean => subjectsOf(record).some((one) => subjects.includes(one));
 

@@ -70,6 +70,10 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     return this.runtime.exclusive(id, 'snapshot', () => work(this.store.readNow((view) => this.owner(view, id))));
   }
 
+  record(instance: InstanceRecord, snapshot: string): JournalRecord<'instance-snapshot'> {
+    return { kind: 'instance-snapshot', volume: this.volume(instance), snapshot };
+  }
+
   async withRecords(
     instance: InstanceRecord,
     change: SnapshotChange,
@@ -77,9 +81,7 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
   ): Promise<void> {
     const [volume, { name: snapshot, newName }] = [this.volume(instance), change];
     const own: JournalRecord =
-      newName === undefined
-        ? { kind: 'instance-snapshot', volume, snapshot }
-        : { kind: 'instance-snapshot-rename', volume, snapshot, newName };
+      newName === undefined ? this.record(instance, snapshot) : { kind: 'instance-snapshot-rename', volume, snapshot, newName };
     if (change.action !== 'take') await this.runtime.exports.requireEnded(instance.id);
     return this.volumes.dependents.during(instance, change, (others) => work([own, ...others]));
   }

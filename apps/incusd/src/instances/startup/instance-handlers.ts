@@ -107,7 +107,7 @@ export class InstanceHandlers {
   private snapshotsOf(root: RootVolume): SnapshotPlaces {
     const volume = volumeAt(root);
     return {
-      isStored: (view, name) => findInstanceSnapshot(view, rowOf(view, root)?.id ?? 0, name) !== undefined,
+      idOf: (view, name) => findInstanceSnapshot(view, rowOf(view, root)?.id ?? 0, name)?.id,
       isOnDisk: (name) => this.snapshots.exists(volume, name),
       rename: (name, newName) => this.snapshots.rename(volume, name, newName),
       delete: (name) => this.snapshots.remove(volume, name),

@@ -50,17 +50,22 @@ export class VolumeHandlers {
       },
       'volume-restore': {
         lock,
-        isCommitted: (view, { decidedBy }) =>
-          decidedBy === undefined ||
-          findInstanceById(view, decidedBy.instanceId)?.config['volatile.uuid.generation'] === decidedBy.generation,
+        isCommitted: (view, record) => this.isRestored(view, record),
         finish: ({ volume }) => this.inPool(volume, ({ driver, spec }, ref) => driver.volumes.finishRestore(spec, ref)),
         undo: ({ volume }) => this.inPool(volume, ({ driver, spec }, ref) => driver.volumes.undoRestore(spec, ref)),
-        withOutcome: ({ kind, volume, decidedBy = UNDONE }, isCommitted) => (isCommitted ? { kind, volume } : { kind, volume, decidedBy }),
+        withOutcome: ({ kind, volume, decidedBy = UNDONE }, isCommitted) =>
+          isCommitted ? { kind, volume } : { kind, volume, decidedBy: 'snapshot' in decidedBy ? UNDONE : decidedBy },
         blocksUse: ({ decidedBy }) => decidedBy !== undefined,
       },
       'volume-snapshot': { lock, ...snapshotHandler<'volume-snapshot'>(({ volume }) => this.snapshotsOf(volume)) },
       'volume-snapshot-rename': { lock, ...snapshotRenameHandler<'volume-snapshot-rename'>(({ volume }) => this.snapshotsOf(volume)) },
     };
+  }
+
+  private isRestored(view: View, { volume, decidedBy }: JournalRecord<'volume-restore'>): boolean {
+    if (decidedBy === undefined) return true;
+    if ('snapshot' in decidedBy) return (this.snapshotsOf(volume).idOf(view, decidedBy.snapshot) ?? 0) !== decidedBy.formerId;
+    return findInstanceById(view, decidedBy.instanceId)?.config['volatile.uuid.generation'] === decidedBy.generation;
   }
 
   private async remove(volume: CustomVolume): Promise<void> {
@@ -80,7 +85,7 @@ export class VolumeHandlers {
 
   private snapshotsOf(volume: CustomVolume): SnapshotPlaces {
     return {
-      isStored: (view, name) => findVolumeSnapshot(view, this.row(view, volume)?.id ?? 0, name) !== undefined,
+      idOf: (view, name) => findVolumeSnapshot(view, this.row(view, volume)?.id ?? 0, name)?.id,
       isOnDisk: (name) => this.inPool(volume, async ({ driver, spec }, ref) => (await driver.snapshots.list(spec, ref)).includes(name)),
       rename: (snapshot, newName) =>
         this.inPool(volume, ({ driver, spec }, ref) => driver.snapshots.rename(spec, { ...ref, snapshot }, newName)),

@@ -12,7 +12,11 @@ const at = (name: string, day: number, more = ''): Snapshot => ({
 });
 
 const compare = (source: readonly Snapshot[], target: readonly Snapshot[], excludeOlder: boolean, resolutionMs = 1000): object => {
-  const { missing, extra } = compareSnapshots(source, target, { excludeOlder, resolutionMs });
+  const { missing, extra } = compareSnapshots(
+    source,
+    target.map((one, id) => ({ ...one, id })),
+    { excludeOlder, resolutionMs },
+  );
   return { missing: missing.map(({ name }) => name), extra: extra.map(({ name }) => name) };
 };
 

@@ -1,3 +1,5 @@
+import type { StoredSnapshot } from './snapshot-kind.js';
+
 interface Snapshot {
   readonly name: string;
   readonly createdAt: string;
@@ -10,16 +12,22 @@ interface Comparison {
   readonly resolutionMs: number;
 }
 
-/**
- * Decides which snapshots a refresh copies and deletes. Two are the same when they have the same name and time.
- *
- * @returns `missing` of the source, and `extra` ones of the target.
- */
-export function compareSnapshots<S extends Snapshot, T extends Snapshot>(
+export interface SnapshotDifference<S extends Snapshot = Snapshot> {
+  /** The source's snapshots that the target lacks. */
+  readonly missing: readonly S[];
+  /** The target's snapshots that the source lacks. */
+  readonly extra: readonly StoredSnapshot[];
+}
+
+/** For a refresh that leaves the snapshots alone. */
+export const NO_DIFFERENCE: SnapshotDifference<never> = { missing: [], extra: [] };
+
+/** Decides which snapshots a refresh copies and deletes. Two are the same when they have the same name and time. */
+export function compareSnapshots<S extends Snapshot>(
   source: readonly S[],
-  target: readonly T[],
+  target: readonly StoredSnapshot[],
   { excludeOlder, resolutionMs }: Comparison,
-): { readonly missing: readonly S[]; readonly extra: readonly T[] } {
+): SnapshotDifference<S> {
   const timeOf = ({ createdAt }: Snapshot): number => Math.floor(Date.parse(createdAt) / resolutionMs);
   const sources = new Map(source.map((snapshot) => [snapshot.name, timeOf(snapshot)]));
   const targets = new Map(target.map((snapshot) => [snapshot.name, timeOf(snapshot)]));

@@ -7,7 +7,8 @@ type Rename = 'instance-snapshot-rename' | 'volume-snapshot-rename';
 
 /** The snapshots of one volume, on disk and in the database. */
 export interface SnapshotPlaces {
-  isStored(view: View, name: string): boolean;
+  /** Undefined if the snapshot has no row. */
+  idOf(view: View, name: string): number | undefined;
   isOnDisk(name: string): Promise<boolean>;
   rename(name: string, newName: string): Promise<void>;
   /** Safe to repeat. */
@@ -15,14 +16,23 @@ export interface SnapshotPlaces {
 }
 
 export const snapshotHandler = <Kind extends Creation>(placesOf: (record: JournalRecord<Kind>) => SnapshotPlaces): RecordHandler<Kind> => ({
-  isCommitted: (view, record) => placesOf(record).isStored(view, record.snapshot),
-  undo: (record) => placesOf(record).delete(record.snapshot),
+  isCommitted: (view, record) => placesOf(record).idOf(view, record.snapshot) !== record.replaces?.id,
+  async finish(record) {
+    if (record.replaces !== undefined) await placesOf(record).delete(record.replaces.aside);
+  },
+  async undo(record) {
+    const [snapshots, { snapshot, replaces }] = [placesOf(record), record];
+    if (replaces === undefined) return snapshots.delete(snapshot);
+    if (!(await snapshots.isOnDisk(replaces.aside))) return;
+    await snapshots.delete(snapshot);
+    await snapshots.rename(replaces.aside, snapshot);
+  },
 });
 
 export const snapshotRenameHandler = <Kind extends Rename>(
   placesOf: (record: JournalRecord<Kind>) => SnapshotPlaces,
 ): RecordHandler<Kind> => ({
-  isCommitted: (view, record) => placesOf(record).isStored(view, record.newName),
+  isCommitted: (view, record) => placesOf(record).idOf(view, record.newName) !== undefined,
   redo: (record) => renameIfNeeded(placesOf(record), record.snapshot, record.newName),
   undo: (record) => renameIfNeeded(placesOf(record), record.newName, record.snapshot),
 });

@@ -57,6 +57,8 @@ export interface SnapshotKind<O extends SnapshotOwner = SnapshotOwner> {
    * @param work Gets the owner as it is then.
    */
   exclusive<T>(owner: O, work: (now: O) => Promise<T>): Promise<T>;
+  /** The journal record of a snapshot of the owner's own volume. */
+  record(owner: O, snapshot: string): JournalRecord<'instance-snapshot' | 'volume-snapshot'>;
   /** Gives `work` the journal records of a change, and holds the locks of the other volumes that the owner's snapshots include. */
   withRecords(owner: O, change: SnapshotChange, work: (records: readonly JournalRecord[]) => Promise<void>): Promise<void>;
 

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { expiryAfter, expiryOf } from '@incus/api/values/expiry.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
@@ -11,6 +12,8 @@ import type { SnapshotKind, SnapshotOwner, StoredSnapshot, WantedSnapshot } from
 import { nextSnapshotName } from './snapshot-name.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
+import type { Step } from '../../changes/step.js';
+import type { SnapshotDifference } from './compare-snapshots.js';
 
 /** A snapshot as a request describes it. */
 export interface RequestedSnapshot {
@@ -119,33 +122,40 @@ export class Snapshots {
     owner: SnapshotOwner,
     snapshot: Pick<StoredSnapshot, 'id' | 'name'>,
   ): Promise<void> {
-    await kind.exclusive(owner, (now) => this.removeLocked(caller, kind, now, snapshot));
+    await kind.exclusive(owner, async (now) => {
+      const current = this.current(kind, now, snapshot);
+      await this.foreign.check(kind.volume(now), { action: 'delete', snapshot: current.name });
+      await kind.withRecords(now, { action: 'delete', name: current.name }, (removes) =>
+        this.changes.run([{ removes, rows: (tx) => kind.deleteRow(tx, caller, now, current) }]),
+      );
+    });
   }
 
-  /** As {@link takeLocked}. */
-  private async removeLocked<O extends SnapshotOwner>(
-    caller: Caller | undefined,
+  /**
+   * The steps that go before the transfer of a refresh. The commit deletes the extra snapshots; one whose name is needed is set aside until
+   * then. Call it while holding the owner's lock.
+   * @throws Fault if the pool would refuse the refresh
+   */
+  async planRefresh<O extends SnapshotOwner>(
+    caller: Caller,
     kind: SnapshotKind<O>,
     owner: O,
-    snapshot: Pick<StoredSnapshot, 'id' | 'name'>,
-  ): Promise<void> {
-    const current = this.current(kind, owner, snapshot);
-    await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: current.name });
-    await kind.withRecords(owner, { action: 'delete', name: current.name }, (removes) =>
-      this.changes.run([{ removes, rows: (tx) => kind.deleteRow(tx, caller, owner, current) }]),
-    );
-  }
-
-  /** Deletes the snapshots that the source of a refresh lacks, unless the refresh will be refused. Call while holding the owner's lock. */
-  async prepareRefresh<O extends SnapshotOwner>(
-    caller: Caller | undefined,
-    kind: SnapshotKind<O>,
-    owner: O,
-    extra: readonly Pick<StoredSnapshot, 'id' | 'name'>[],
-  ): Promise<void> {
+    { missing, extra }: SnapshotDifference,
+  ): Promise<readonly Step[]> {
     await this.foreign.check(kind.volume(owner), { action: 'replace' });
     for (const { name } of extra) await this.foreign.check(kind.volume(owner), { action: 'delete', snapshot: name });
-    for (const snapshot of extra) await this.removeLocked(caller, kind, owner, snapshot);
+    const added = missing.filter(({ name }) => !extra.some((one) => one.name === name));
+    // As in `takeNow`.
+    for (const { name } of added) if (await kind.isOnDisk(owner, name)) throw kind.nameTaken(owner, name, 'take');
+    const removals = extra.map((snapshot): Step => {
+      const { id, name } = snapshot;
+      const record = kind.record(owner, name);
+      const rows = (tx: Tx): Promise<void> => kind.deleteRow(tx, caller, owner, snapshot);
+      if (!missing.some((one) => one.name === name)) return { removes: [record], rows };
+      const aside = `replaced-${randomBytes(6).toString('hex')}`;
+      return { records: [{ ...record, replaces: { id, aside } }], apply: () => kind.renameCopy(owner, name, aside), rows };
+    });
+    return [...removals, { records: added.map(({ name }) => kind.record(owner, name)) }];
   }
 
   private take<O extends SnapshotOwner>(

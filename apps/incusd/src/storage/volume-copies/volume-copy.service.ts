@@ -30,12 +30,12 @@ import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
 import { checkFree, findVolume, removeWithSnapshots, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
-import { compareSnapshots } from '../snapshots/compare-snapshots.js';
+import { compareSnapshots, NO_DIFFERENCE } from '../snapshots/compare-snapshots.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { copySource, type UsablePool } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf, specOf, type OwnVolume } from '../core/volume-names.js';
-import { VolumeSnapshotKind, refreshRecords } from '../volume-snapshots/volume-snapshot-kind.js';
+import { VolumeSnapshotKind, refreshRecord } from '../volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { isUsedByRunning } from '../core/volume-users.js';
@@ -183,10 +183,7 @@ export class VolumeCopyService {
     for (const snapshot of snapshots) await insertVolumeSnapshot(tx, { ...snapshot, volumeId });
   }
 
-  /**
-   * Makes the target what the source is: snapshots that it lacks or has otherwise are copied, those that the source has
-   * not are removed, then the content is replaced. After a failure the volume has its former content.
-   */
+  /** Gives the target the content and the snapshots of the source, whole or not at all. */
   private async refresh(caller: Caller, plan: Plan, signal: AbortSignal): Promise<void> {
     const { target, excludeOlder } = plan;
     const source = await this.current(plan.source);
@@ -199,11 +196,10 @@ export class VolumeCopyService {
     if (found.volume.contentType !== source.volume.contentType) throw invalid('Source and target volumes have different content types');
     if (found.volume.id === source.volume.id) throw invalid('A volume cannot be refreshed from itself');
     if (target.contentType === 'iso') throw new Fault('internal', `Volume of content type ${quote('iso')} cannot be refreshed`);
-    const { missing, extra } = plan.withSnapshots
-      ? compareSnapshots(found.wanted, found.has, { excludeOlder, resolutionMs: 1 })
-      : { missing: [], extra: [] };
+    const difference = plan.withSnapshots ? compareSnapshots(found.wanted, found.has, { excludeOlder, resolutionMs: 1 }) : NO_DIFFERENCE;
+    const { missing } = difference;
     await this.store.read((view) => requireSnapshotsAllowed(view, target.project, missing.length));
-    await this.snapshots.prepareRefresh(caller, this.kind, found.volume, extra);
+    const snapshotSteps = await this.snapshots.planRefresh(caller, this.kind, found.volume, difference);
     const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
     const pool = this.mounts.usable(target.pool);
     const { driver, spec } = pool;
@@ -221,7 +217,8 @@ export class VolumeCopyService {
       }
     };
     await this.changes.runFor({ kind: 'volume', action: 'restore', object: found.volume, caller }, [
-      { records: refreshRecords(target, missing), apply, rows },
+      ...snapshotSteps,
+      { records: [refreshRecord(target, difference)], apply, rows },
       countedSizeStep(this.store, pool, found.volume),
     ]);
     await reconcileVolumeSize(this.store, pool, target);

@@ -94,6 +94,24 @@ describe('a volume that comes from another server', () => {
     expect([await known('other'), note('other', 'custom/default_w')]).toEqual([['w', 'w/s1'], 'third']);
   });
 
+  test('keeps its content and all its snapshots when a refresh fails', async () => {
+    await slice.ok('POST', base('other'), { name: 'w' });
+    writeFileSync(place('other', 'custom', 'default_w', 'note'), 'own');
+    for (const name of ['s0', 'extra'])
+      expect(await slice.outcome(await slice.ask('POST', `${base('other')}/w/snapshots`, { name }))).toBe('');
+    slice.pools.failNext('receiveOver', new Fault('internal', 'disk full'));
+    expect((await pull({ source: { refresh: true } }))[0]).toContain('disk full');
+    expect((await known('other')).sort()).toEqual(['w', 'w/extra', 'w/s0']);
+    const notes = ['custom/default_w', 'custom-snapshots/default_w/s0', 'custom-snapshots/default_w/extra'].map((key) =>
+      note('other', key),
+    );
+    expect(notes).toEqual(['own', 'own', 'own']);
+
+    expect(await pull({ source: { refresh: true } })).toEqual(['', '']);
+    expect(readdirSync(place('other', 'custom-snapshots', 'default_w'))).toEqual(['s0']);
+    expect(note('other', 'custom-snapshots/default_w/s0')).toBe('first');
+  });
+
   test('keeps the size of its disk, whatever size was requested', async () => {
     await slice.ok('POST', base('pool'), { name: 'disk', content_type: 'block', config: { size: '1000000' } });
     const wish = { content_type: 'block', config: { size: '5MiB' } };

@@ -35,12 +35,12 @@ import { progressOn } from '../migration/transfer-progress.js';
 import type { Operation } from '../../operations/operation.js';
 import { StoreOf } from '../../store.port.js';
 import { knownConfig } from '../core/known-config.js';
-import { compareSnapshots } from '../snapshots/compare-snapshots.js';
+import { compareSnapshots, NO_DIFFERENCE } from '../snapshots/compare-snapshots.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { checkFree, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf, specOf, type OwnVolume } from '../core/volume-names.js';
-import { VolumeSnapshotKind, refreshRecords } from '../volume-snapshots/volume-snapshot-kind.js';
+import { VolumeSnapshotKind, refreshRecord } from '../volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { isUsedByRunning } from '../core/volume-users.js';
@@ -177,10 +177,10 @@ export class VolumeSinkService {
     const offer = await peer.receiveHeader();
     const offered = arriving(offer);
     const compared = post.source.volume_only
-      ? { missing: [], extra: [] }
+      ? NO_DIFFERENCE
       : compareSnapshots(offered, has, { excludeOlder: post.source.refresh_exclude_older, resolutionMs: 1 });
     this.store.readNow((view) => requireSnapshotsAllowed(view, target.project, compared.missing.length));
-    await this.snapshots.prepareRefresh(caller, this.kind, volume, compared.extra);
+    const snapshotSteps = await this.snapshots.planRefresh(caller, this.kind, volume, compared);
     const snapshots = compared.missing;
     const withSnapshots = offered.length > 0 && !post.source.volume_only;
     const { type, index } = await this.agree(peer, offer, target, snapshots, { refresh: true, withSnapshots });
@@ -201,7 +201,8 @@ export class VolumeSinkService {
       }
     };
     await this.changes.runFor({ kind: 'volume', action: 'restore', object: volume, caller }, [
-      { records: refreshRecords(target, snapshots), apply, rows },
+      ...snapshotSteps,
+      { records: [refreshRecord(target, compared)], apply, rows },
       countedSizeStep(this.store, pool, volume),
     ]);
     await reconcileVolumeSize(this.store, pool, volume);

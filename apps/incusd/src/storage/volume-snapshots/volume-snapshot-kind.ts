@@ -23,15 +23,16 @@ import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { snapshotRef, volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { refuseDependent, refuseInstanceSnapshot } from '../core/dependent-rules.js';
 import type { CustomVolume, JournalRecord } from '../../changes/records.js';
+import type { SnapshotDifference } from '../snapshots/compare-snapshots.js';
 
 export const snapshotRecord = (volume: CustomVolume, { name: snapshot, newName }: Omit<SnapshotChange, 'action'>): JournalRecord =>
   newName === undefined ? { kind: 'volume-snapshot', volume, snapshot } : { kind: 'volume-snapshot-rename', volume, snapshot, newName };
 
-/** A refresh replaces the content of a volume, and adds snapshots. */
-export const refreshRecords = (volume: CustomVolume, added: readonly { readonly name: string }[]): JournalRecord[] => [
-  { kind: 'volume-restore', volume },
-  ...added.map(({ name }) => snapshotRecord(volume, { name })),
-];
+/** A custom volume has no generation, so a snapshot that changes shows whether its refresh was committed. */
+export function refreshRecord(volume: CustomVolume, { missing, extra }: SnapshotDifference): JournalRecord {
+  const snapshot = (extra[0] ?? missing[0])?.name;
+  return { kind: 'volume-restore', volume, ...(snapshot === undefined ? {} : { decidedBy: { snapshot, formerId: extra[0]?.id ?? 0 } }) };
+}
 
 /** The parts of snapshots that are specific to custom volumes. */
 @Injectable()
@@ -62,6 +63,10 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
 
   volume(volume: StorageVolumeRecord): StorageVolumeRecord {
     return volume;
+  }
+
+  record(volume: StorageVolumeRecord, snapshot: string): JournalRecord<'volume-snapshot'> {
+    return { kind: 'volume-snapshot', volume, snapshot };
   }
 
   withRecords(

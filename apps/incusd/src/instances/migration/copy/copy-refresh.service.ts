@@ -65,17 +65,17 @@ export class CopyRefresh {
   private async carryOut(caller: Caller, post: InstancesPost, id: number, source: CopySource, signal: AbortSignal): Promise<void> {
     const target = this.refresh.target(id);
     const plan = await this.planner.plan(caller, target, post, source.instance.type);
-    const withSnapshots = copiesSnapshots(post, source);
-    const all = withSnapshots ? this.copier.snapshotsOf(source) : [];
-    const missing = withSnapshots ? await this.refresh.clear(caller, target, all, post.source.refresh_exclude_older === true) : [];
+    const all = copiesSnapshots(post, source) ? this.copier.snapshotsOf(source) : undefined;
+    const snapshots = await this.refresh.planSnapshots(caller, target, all, post.source.refresh_exclude_older === true);
+    const { missing } = snapshots;
     const described = this.copier.describeSnapshots(source);
-    const arriving = all
+    const arriving = (all ?? [])
       .filter(({ name }) => missing.includes(name))
       .map((snapshot) => ({
         row: { ...snapshot, devices: snapshotDevices(snapshot, target.profileContents, rootDisk(target.expandedDevices)) },
         volume: described.get(snapshot.name) ?? { description: '', config: {} },
       }));
     const what = { source, snapshots: missing, allowInconsistent: post.source.allow_inconsistent };
-    await this.refresh.replace(caller, plan, arriving, () => this.copier.replace(caller, what, target, signal));
+    await this.refresh.replace(caller, plan, snapshots, arriving, () => this.copier.replace(caller, what, target, signal));
   }
 }

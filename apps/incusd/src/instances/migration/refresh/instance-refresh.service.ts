@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import {
-  findInstanceSnapshot,
   insertInstanceSnapshot,
   listInstanceSnapshots,
   type NewInstanceSnapshot,
@@ -33,7 +32,7 @@ import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/projec
 import { DiskSizes } from '../../guest/disk-sizes.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 import { ChangeRunner } from '../../../changes/change-runner.js';
-import type { JournalRecord } from '../../../changes/records.js';
+import type { Step } from '../../../changes/step.js';
 import type { Undo } from '@incus/base/undo.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
@@ -46,9 +45,15 @@ export interface ArrivingSnapshot {
   readonly volume: DescribedVolume;
 }
 
+interface SnapshotPlan {
+  /** The names of the snapshots to transfer. */
+  readonly missing: readonly string[];
+  readonly steps: readonly Step[];
+}
+
 /**
- * Gives an instance the current files and snapshots of a source, and the configuration of its plan. As in a snapshot restore, the old files are
- * kept until the rows are committed. `clear` and `replace` must be called while holding the instance's lock.
+ * Gives an instance the current files and snapshots of a source, and the configuration of its plan. As in a snapshot restore, the old files and
+ * snapshots are kept until the rows are committed. `planSnapshots` and `replace` must be called while holding the instance's lock.
  */
 @Injectable()
 export class InstanceRefresh {
@@ -73,35 +78,33 @@ export class InstanceRefresh {
     return instance;
   }
 
-  /** Removes the snapshots that the source does not have. @returns The names of the snapshots to transfer. */
-  async clear(
+  /** @param source Undefined: the instance keeps its snapshots, and gets no others. @throws Fault */
+  async planSnapshots(
     caller: Caller,
     instance: InstanceRecord,
-    source: readonly Pick<NewInstanceSnapshot, 'name' | 'createdAt'>[],
+    source: readonly Pick<NewInstanceSnapshot, 'name' | 'createdAt'>[] | undefined,
     excludeOlder: boolean,
-  ): Promise<readonly string[]> {
+  ): Promise<SnapshotPlan> {
+    if (source === undefined) return { missing: [], steps: [] };
     const own = this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
     // The migration protocol has the times of instance snapshots in seconds.
-    const { missing, extra } = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
+    const difference = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
+    const missing = difference.missing.map(({ name }) => name);
     this.store.readNow((view) => requireSnapshotsAllowed(view, instance.project, missing.length));
-    await this.shared.prepareRefresh(caller, this.kind, instance, extra);
-    return missing.map(({ name }) => name);
+    return { missing, steps: await this.shared.planRefresh(caller, this.kind, instance, difference) };
   }
 
   /** @param receive Puts the new files and snapshots in place, as `ReceiveOrder.refresh` says; undoes itself on failure. */
   async replace(
     caller: Caller,
     { instance, refreshed, keys }: RefreshPlan,
+    { steps }: SnapshotPlan,
     arriving: readonly ArrivingSnapshot[],
     receive: () => Promise<void>,
   ): Promise<void> {
     const volume = this.specs.volumeOf(instance);
     const after = refreshed ?? instance;
     const generation = randomUUID();
-    const records: JournalRecord[] = [
-      { kind: 'instance-restore', volume, generation },
-      ...arriving.map(({ row }) => ({ kind: 'instance-snapshot', volume, snapshot: row.name }) as const),
-    ];
     const rows = async (tx: Tx): Promise<void> => {
       if (refreshed !== undefined) await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), refreshed);
       patchInstanceConfig(tx, instance.id, { ...keys, 'volatile.uuid.generation': generation });
@@ -109,7 +112,6 @@ export class InstanceRefresh {
       await setInstanceStateful(tx, instance.id, false);
       const { id: volumeId } = getStorageVolume(tx, volume);
       for (const { row, volume: described } of arriving) {
-        if (findInstanceSnapshot(tx, instance.id, row.name) !== undefined) continue;
         await insertInstanceSnapshot(tx, { ...row, instanceId: instance.id, config: adoptedConfig(row.config, after.config) });
         await insertVolumeSnapshot(tx, { volumeId, name: row.name, ...described, createdAt: row.createdAt, expiresAt: undefined });
         tx.emit(snapshotEvent(caller, 'instance-snapshot-created', instance, row.name));
@@ -129,7 +131,8 @@ export class InstanceRefresh {
     };
     await this.changes.runFor({ kind: 'instance', action: 'restore', object: instance, caller }, [
       { apply: applyDevices },
-      { records, apply: receive, rows },
+      ...steps,
+      { records: [{ kind: 'instance-restore', volume, generation }], apply: receive, rows },
       { apply: resize },
     ]);
     await this.sizes.reconcileRoot(instance.id, { overrides: true });

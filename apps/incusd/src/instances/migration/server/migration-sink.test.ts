@@ -131,6 +131,7 @@ describe('an invalid migration', () => {
   test('leaves the instance that it should refresh unchanged', async () => {
     const created = await slice.ask('POST', '/1.0/instances', { name: 'c1', source: { type: 'none' } });
     expect(await slice.outcome(created)).toBe('');
+    expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/c1/snapshots', { name: 'own' }))).toBe('');
     const begun = await begin({ refresh: true });
     begun.control.send(encodeHeader(HEADER));
     await sendDocument(new WebSocketChannel(begun.fs), {});
@@ -139,6 +140,8 @@ describe('an invalid migration', () => {
     expect(await outcome(begun.id)).toContain('Failed migration on target');
     expect(readdirSync(join(slice.dir, 'storage-pools/pool/containers'))).toEqual(['c1']);
     expect(readdirSync(join(slice.dir, 'storage-pools/pool/containers/c1'))).toContain('rootfs');
+    expect(await slice.ok('GET', '/1.0/instances/c1/snapshots')).toEqual(['/1.0/instances/c1/snapshots/own']);
+    expect(readdirSync(join(slice.dir, 'storage-pools/pool/containers-snapshots/c1'))).toEqual(['own']);
     expect(slice.local.journal.list()).toEqual([]);
     await slice.ok('DELETE', '/1.0/instances/c1');
   });

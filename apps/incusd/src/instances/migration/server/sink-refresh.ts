@@ -53,12 +53,17 @@ export class SinkRefresh {
     const offered = this.transfer.snapshotsIn(offer, volume);
     await this.transfer.validate(instance.project, instance, offered);
     const excludeOlder = post.source.refresh_exclude_older === true;
-    const missing = post.source.instance_only === true ? [] : await this.refresh.clear(caller, instance, offered, excludeOlder);
-    const snapshots = offered.filter(({ name }) => missing.includes(name));
+    const planned = await this.refresh.planSnapshots(
+      caller,
+      instance,
+      post.source.instance_only === true ? undefined : offered,
+      excludeOlder,
+    );
+    const snapshots = offered.filter(({ name }) => planned.missing.includes(name));
     const withSnapshots = offered.length > 0 && post.source.instance_only !== true;
     const agreed = await this.transfer.agree(peer, offer, volume, { snapshots, refresh: true, withSnapshots });
     const arriving = snapshots.map((row): ArrivingSnapshot => ({ row, volume: this.transfer.describe(volume, agreed, row.name) }));
     const how = { ownerUid: this.idMaps.rootUid(instance.type, instance.expandedConfig), operation, signal };
-    await this.refresh.replace(caller, plan, arriving, () => this.transfer.receive(peer, volume, agreed, how));
+    await this.refresh.replace(caller, plan, planned, arriving, () => this.transfer.receive(peer, volume, agreed, how));
   }
 }
