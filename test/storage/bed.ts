@@ -246,7 +246,7 @@ export class Bed {
 }
 
 export const refOf = ({ type, diskName }: VolumeRef, snapshot: string): SnapshotRef => ({ type, diskName, snapshot });
-const noteOf = ({ type }: VolumeRef): string => (type === 'container' ? 'rootfs/note' : 'note');
+export const noteOf = ({ type }: VolumeRef): string => (type === 'container' ? 'rootfs/note' : 'note');
 
 const SECTOR_BYTES = 512;
 

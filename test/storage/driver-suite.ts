@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { existsSync, lstatSync, readdirSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { WITH_CHECKSUMS } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { channelPair } from '../fixtures/channel-pair.js';
-import { Bed, ignore, never, refOf } from './bed.js';
+import { Bed, ignore, never, noteOf, refOf } from './bed.js';
 import { disksGrow, disksTravel, machinesAreClones } from './disk-cases.js';
 
 /** What every storage driver does. Each case begins with an empty pool, and ends with volumes that can be removed. */
@@ -189,9 +190,9 @@ async function travels(bed: Bed): Promise<void> {
     assert.equal(await other.read({ ...volume, diskName: 'copied' }), 'new');
     for (const type of bed.driver.transfers.types(bed.pool)) {
       const target = { ...volume, diskName: `by-${type.method}` };
-      const send = async (snapshots: readonly string[], refresh: boolean): Promise<void> => {
+      const send = async (snapshots: readonly string[], refresh: boolean, features = type.features): Promise<void> => {
         const [here, there] = channelPair();
-        const order = { type, snapshots, refresh, signal: never, onProgress: ignore };
+        const order = { type: { ...type, features }, snapshots, refresh, signal: never, onProgress: ignore };
         await Promise.all([
           bed.driver.transfers.send(bed.pool, volume, { ...order, channel: here, allowInconsistent: false }),
           other.driver.transfers.receive(other.pool, target, { ...order, channel: there, twice: false }),
@@ -204,6 +205,14 @@ async function travels(bed: Bed): Promise<void> {
       await send([], true);
       await other.driver.volumes.finishRestore(other.pool, target);
       assert.deepEqual([await other.read(target), await other.readSnapshot(target, 's')], ['newer', 'old']);
+      // The target's file differs only in its content. A stock source has no checksums.
+      for (const features of [type.features, type.features.filter((one) => one !== WITH_CHECKSUMS)]) {
+        await other.write(target, 'other');
+        for (const path of [bed.pathOf(volume, noteOf(volume)), other.pathOf(target, noteOf(target))]) await utimes(path, 1000, 1000);
+        await send([], true, features);
+        await other.driver.volumes.finishRestore(other.pool, target);
+        assert.equal(await other.read(target), 'newer');
+      }
     }
     await exports(bed, other);
   } finally {

@@ -17,10 +17,12 @@ export interface SnapshotDifference<S extends Snapshot = Snapshot> {
   readonly missing: readonly S[];
   /** The target's snapshots that the source lacks. */
   readonly extra: readonly StoredSnapshot[];
+  /** Both have a snapshot in common. */
+  readonly sharesSnapshot: boolean;
 }
 
 /** For a refresh that leaves the snapshots alone. */
-export const NO_DIFFERENCE: SnapshotDifference<never> = { missing: [], extra: [] };
+export const NO_DIFFERENCE: SnapshotDifference<never> = { missing: [], extra: [], sharesSnapshot: false };
 
 /** Decides which snapshots a refresh copies and deletes. Two are the same when they have the same name and time. */
 export function compareSnapshots<S extends Snapshot>(
@@ -37,5 +39,6 @@ export function compareSnapshots<S extends Snapshot>(
   return {
     missing: source.filter((snapshot) => !isShared(snapshot) && isWanted(snapshot)),
     extra: target.filter((snapshot) => !isShared(snapshot)),
+    sharesSnapshot: target.some(isShared),
   };
 }

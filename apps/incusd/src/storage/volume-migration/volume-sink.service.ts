@@ -190,6 +190,7 @@ export class VolumeSinkService {
       undo.add('put the former content back', () => pool.driver.volumes.undoRestore(pool.spec, ref));
       await pool.driver.transfers.receive(pool.spec, specOf(volume), {
         ...order,
+        sharesSnapshot: compared.sharesSnapshot,
         diskBytesMax: largestDisk(offer),
         onProgress: progressOn(operation, target.name),
       });

@@ -5,7 +5,14 @@ import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/s
 import type { Transfers } from '../contract/transfers.js';
 import type { Volumes } from '../contract/volumes.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
-import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
+import {
+  comparesChecksums,
+  comparisonIn,
+  type ReceiveOrder,
+  rsyncType,
+  type SendOrder,
+  type TransferType,
+} from '../transport/volume-transfer.js';
 import { contentPath, requireSnapshotName, requireSupported, snapDirectory } from './cephfs-layout.js';
 import type { CephfsParts } from './cephfs-parts.js';
 import type { Change } from './content-changes.js';
@@ -33,6 +40,7 @@ export class CephfsTransfers implements Transfers {
     for (const part of [...order.snapshots.map((snapshot) => ({ ...from, snapshot })), from])
       await sendByRsync(this.parts.sidecar, contentPath({ pool, from: part }), order.channel, {
         features: order.type.features,
+        byChecksum: comparesChecksums(order),
         bandwidthLimit: pool.config['rsync.bwlimit'] ?? '',
         allowVanished: order.allowInconsistent,
         signal: order.signal,
@@ -74,17 +82,24 @@ export class CephfsTransfers implements Transfers {
     pool: PoolSpec,
     volume: VolumeSpec,
     { path, files, names }: Pick<Change, 'path' | 'files'> & { readonly names: readonly string[] },
-    { channel, type, signal, onProgress, twice }: ReceiveOrder,
+    order: ReceiveOrder,
   ): Promise<void> {
+    const { channel, type, signal, onProgress, twice } = order;
     const { check, sidecar } = this.parts;
-    const receive = async (): Promise<void> => {
-      await receiveByRsync(sidecar, path, channel, { features: type.features, signal, onProgress }, files.guard);
+    const receive = async (pass: number): Promise<void> => {
+      await receiveByRsync(
+        sidecar,
+        path,
+        channel,
+        { ...comparisonIn(order, pass), features: type.features, signal, onProgress },
+        files.guard,
+      );
       await check.admit(pool, volume, path, 'outside');
     };
-    for (const name of names) {
-      await receive();
+    for (const [index, name] of names.entries()) {
+      await receive(index);
       await takeSnapshot(files, path, name);
     }
-    for (let pass = 0; pass < (twice ? 2 : 1); pass++) await receive();
+    for (let pass = 0; pass < (twice ? 2 : 1); pass++) await receive(names.length + pass);
   }
 }

@@ -11,7 +11,7 @@ import {
   typesInHeader,
 } from './migration-messages.js';
 import { encodeMessage } from './migration-protobuf.js';
-import { diskType } from './volume-transfer.js';
+import { diskType, rsyncType, type TransferType } from './volume-transfer.js';
 
 const RSYNC = { method: 'rsync', features: ['xattrs', 'delete', 'compress', 'bidirectional'] } as const;
 const BTRFS = { method: 'btrfs', features: ['migration_header', 'header_subvolumes', 'header_subvolume_uuids'] } as const;
@@ -102,6 +102,16 @@ describe('types', () => {
     expect(() => matchTypes({ ...offer, fs: 0 }, [disk])).toThrow('No matching migration types');
     expect([matchTypes({ ...offer, fs: 4 }, [disk]), matchTypes(offer, [disk])]).toEqual([[PLAIN_DISK], [PLAIN_DISK]]);
     expect(matchTypes({ ...offer, fs: 4, hasHoles: true }, [diskType(RSYNC)])).toEqual([diskType(RSYNC)]);
+  });
+
+  test('have checksums only if both sides announce them', () => {
+    const own = rsyncType({ config: {} });
+    const offerOf = (type: TransferType): MigrationHeader => decodeHeader(encodeHeader({ ...header, ...typesInHeader([type]) }));
+    expect([matchTypes(offerOf(own), [own]), matchTypes(offerOf(RSYNC), [own]), matchTypes(offerOf(own), [RSYNC])]).toEqual([
+      [own],
+      [RSYNC],
+      [RSYNC],
+    ]);
   });
 
   test('of streams are not used for a refresh without snapshot IDs', () => {

@@ -1,6 +1,6 @@
 import { Fault, invalid } from '@incus/base/fault.js';
 import { decodeMessage, encodeMessage, type WireConfig, type WireFeatures, type WireSnapshot } from './migration-protobuf.js';
-import { isStream, type TransferMethod, type TransferType, WITH_HOLES } from './volume-transfer.js';
+import { isStream, type TransferMethod, type TransferType, WITH_CHECKSUMS, WITH_HOLES } from './volume-transfer.js';
 
 /** The messages on a migration's control connection, and the negotiation of the transfer type. */
 
@@ -51,6 +51,8 @@ export interface MigrationHeader {
   readonly indexHeaderVersion: number;
   /** Disks may be sent {@link WITH_HOLES}. */
   readonly hasHoles?: boolean | undefined;
+  /** A refresh may run {@link WITH_CHECKSUMS}. */
+  readonly hasChecksums?: boolean | undefined;
   /** With {@link CRIU_VM}: the VM's hardware, as JSON. Servers that do not send it cannot read our VM state. */
   readonly liveHardware?: string | undefined;
 }
@@ -61,7 +63,7 @@ const fallbackOf = (types: readonly TransferType[]): TransferType | undefined =>
 /** The header fields that offer the preferred type and the fallback. */
 export function typesInHeader(
   types: readonly TransferType[],
-): Pick<MigrationHeader, 'fs' | 'rsyncFeatures' | 'btrfsFeatures' | 'zfsFeatures' | 'hasHoles'> {
+): Pick<MigrationHeader, 'fs' | 'rsyncFeatures' | 'btrfsFeatures' | 'zfsFeatures' | 'hasHoles' | 'hasChecksums'> {
   const [preferred] = types;
   if (preferred === undefined) throw new Fault('internal', 'No source migration types available');
   return {
@@ -70,6 +72,7 @@ export function typesInHeader(
     btrfsFeatures: preferred.method === 'btrfs' ? preferred.features : undefined,
     zfsFeatures: preferred.method === 'zfs' ? preferred.features : undefined,
     hasHoles: fallbackOf(types)?.features.includes(WITH_HOLES) === true ? true : undefined,
+    hasChecksums: fallbackOf(types)?.features.includes(WITH_CHECKSUMS) === true ? true : undefined,
   };
 }
 
@@ -86,7 +89,9 @@ export function matchTypes(offer: MigrationHeader, own: readonly TransferType[])
     const told = (isStream(type.method) ? offer[`${type.method}Features`] : offer.rsyncFeatures) ?? [];
     // Stock servers announce rsync features, but use none of them for the files beside a disk.
     const features = type.method !== 'disk' ? told : offer.hasHoles === true ? [...told, WITH_HOLES] : [];
-    const common = type.features.filter((feature) => features.includes(feature));
+    const common = type.features.filter((feature) =>
+      feature === WITH_CHECKSUMS ? offer.hasChecksums === true : features.includes(feature),
+    );
     // A stream can refresh a volume only if the target can report its snapshots.
     if (offer.refresh === true && isStream(type.method) && !common.includes(REFRESH_FEATURES[type.method])) return [];
     return [{ method: type.method, features: common }];

@@ -23,6 +23,7 @@ const SCHEMA = `
     // Our own fields, which stock servers ignore.
     optional bool hasHoles = 1000;
     optional string liveHardware = 1001;
+    optional bool hasChecksums = 1002;
   }
   message Snapshot {
     optional string name = 1;
@@ -97,6 +98,7 @@ interface WireMessages {
     readonly btrfsFeatures?: WireFeatures;
     readonly indexHeaderVersion?: number;
     readonly hasHoles?: boolean;
+    readonly hasChecksums?: boolean;
     readonly liveHardware?: string;
   };
   readonly Control: { readonly success?: boolean; readonly message?: string };

@@ -29,6 +29,11 @@ export interface RsyncSendOptions extends RsyncOptions {
   readonly without?: string | undefined;
 }
 
+export interface RsyncReceiveOptions extends RsyncOptions {
+  /** No file is skipped for its size and time. The sender need not know. */
+  readonly ignoresTimes?: boolean;
+}
+
 const ENVIRONMENT = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' } as const;
 /** rsync's status for "some files vanished before they could be transferred". */
 const VANISHED = 24;
@@ -90,7 +95,7 @@ export async function receiveByRsync(
   sidecar: string,
   target: string,
   channel: Channel,
-  options: RsyncOptions,
+  options: RsyncReceiveOptions,
   wrap = (command: Command): Command => command,
 ): Promise<void> {
   const command = writingOnlyIn(sidecar, target, [
@@ -103,6 +108,7 @@ export async function receiveByRsync(
     '--sparse',
     // Times are compared to the nanosecond.
     '--modify-window=-1',
+    ...(options.ignoresTimes === true ? ['--ignore-times'] : []),
     ...featureArguments(options),
     '.',
     `${target}/`,

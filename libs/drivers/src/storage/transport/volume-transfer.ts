@@ -17,6 +17,9 @@ export interface TransferType {
 /** A feature of disk transfers: holes are not sent. Only our own servers have it. */
 export const WITH_HOLES = 'holes';
 
+/** A feature of rsync transfers: a refresh compares files by checksum. Only our own servers have it. */
+export const WITH_CHECKSUMS = 'checksums';
+
 /** The transfer type for disks that corresponds to an rsync type. */
 export const diskType = ({ features }: TransferType): TransferType => ({ method: 'disk', features: [...features, WITH_HOLES] });
 
@@ -48,6 +51,8 @@ export interface ReceiveOrder extends TransferOrder {
    * brings it back, as with snapshots that are restored.
    */
   readonly refresh: boolean;
+  /** In a refresh: both sides have a snapshot in common, so the volume was copied from this source. */
+  readonly sharesSnapshot?: boolean;
   /** The maximum size of the disk and of each snapshot. Undefined: unknown. */
   readonly diskBytesMax?: number | undefined;
   /** The volume comes twice: its instance ran the first time. Only with rsync. */
@@ -57,5 +62,23 @@ export interface ReceiveOrder extends TransferOrder {
 /** The rsync features that we offer. `rsync.compression` can turn `compress` off. */
 export function rsyncType(pool: { readonly config: Readonly<Record<string, string>> }): TransferType {
   const isOff = ['false', '0', 'no', 'off'].includes((pool.config['rsync.compression'] ?? '').toLowerCase());
-  return { method: 'rsync', features: isOff ? ['xattrs', 'delete', 'bidirectional'] : ['xattrs', 'delete', 'compress', 'bidirectional'] };
+  return { method: 'rsync', features: ['xattrs', 'delete', ...(isOff ? [] : ['compress']), 'bidirectional', WITH_CHECKSUMS] };
+}
+
+/** In a refresh, equal size and modification time do not prove that two files are equal. */
+export const comparesChecksums = ({ refresh, type }: SendOrder | ReceiveOrder): boolean =>
+  refresh && type.features.includes(WITH_CHECKSUMS);
+
+/**
+ * How the receiver finds the files that differ. A sender without checksums can only be asked for the delta of every file. That writes them
+ * all again, so it is done once, and only for a volume that may have a different origin.
+ * @param pass Counts the snapshots from 0, and then the passes of the volume.
+ */
+export function comparisonIn(order: ReceiveOrder, pass: number): { readonly byChecksum: boolean; readonly ignoresTimes: boolean } {
+  const byChecksum = comparesChecksums(order);
+  return {
+    // A frozen guest waits for the volume's second pass.
+    byChecksum: byChecksum && pass <= order.snapshots.length,
+    ignoresTimes: !byChecksum && pass === 0 && order.refresh && order.sharesSnapshot !== true,
+  };
 }

@@ -2,7 +2,7 @@ import { mkdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { DISK_FILE, type VolumeDisk } from '../../disk/disk-file.js';
+import { DISK_FILE } from '../../disk/disk-file.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { Transfers } from '../contract/transfers.js';
 import { requireNoChildren, type Volumes } from '../contract/volumes.js';
@@ -20,7 +20,14 @@ import {
 import { cloneBriefly } from '../trees/trees.js';
 import { receiveDisk, sendDisk } from '../transport/disk-transfer.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
-import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
+import {
+  comparesChecksums,
+  comparisonIn,
+  type ReceiveOrder,
+  rsyncType,
+  type SendOrder,
+  type TransferType,
+} from '../transport/volume-transfer.js';
 import { limitInAdvance } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeStreams, TreeParts } from './tree-parts.js';
@@ -90,13 +97,18 @@ export class TreeTransfers implements Transfers {
       await limitInAdvance(open, staged, volume);
       // Owner and mode come with files, not with a disk.
       if (order.type.method === 'disk' && !order.refresh) await closeVolumeAsync(staged, volume);
+      const receive = async (pass: number): Promise<void> => {
+        const isDisk = order.type.method === 'disk';
+        if (!isDisk || volume.type !== 'custom') await this.receiveFiles(pool, staged, volume, order, pass);
+        if (isDisk) await receiveDisk(trees.disk(staged), order.channel, { ...order, bytesMax: order.diskBytesMax });
+      };
       for (const [index, snapshot] of order.snapshots.entries()) {
-        await this.receiveTree(pool, staged, volume, order, trees.disk(staged));
+        await receive(index);
         const path = join(built, String(index));
         await trees.clone(staged, path, order.signal);
         arrived.set(snapshot, path);
       }
-      for (let pass = 0; pass < (order.twice ? 2 : 1); pass++) await this.receiveTree(pool, staged, volume, order, trees.disk(staged));
+      for (let pass = 0; pass < (order.twice ? 2 : 1); pass++) await receive(order.snapshots.length + pass);
       if (volume.type === 'virtual-machine') await fitArrival(staged, volume, trees.disk(staged));
       await this.place(pool, volume, { trees, staged, arrived, refresh: order.refresh });
     });
@@ -143,6 +155,7 @@ export class TreeTransfers implements Transfers {
   private async sendFiles(path: string, pool: PoolSpec, order: SendOrder): Promise<void> {
     await sendByRsync(this.parts.sidecar, path, order.channel, {
       features: order.type.features,
+      byChecksum: comparesChecksums(order),
       bandwidthLimit: pool.config['rsync.bwlimit'] ?? '',
       allowVanished: order.allowInconsistent,
       without: order.type.method === 'disk' ? DISK_FILE : undefined,
@@ -151,14 +164,9 @@ export class TreeTransfers implements Transfers {
     });
   }
 
-  private async receiveTree(pool: PoolSpec, path: string, volume: VolumeSpec, order: ReceiveOrder, disk: VolumeDisk): Promise<void> {
-    const isDisk = order.type.method === 'disk';
-    if (!isDisk || volume.type !== 'custom') await this.receiveFiles(pool, path, volume, order);
-    if (isDisk) await receiveDisk(disk, order.channel, { ...order, bytesMax: order.diskBytesMax });
-  }
-
-  private async receiveFiles(pool: PoolSpec, path: string, volume: VolumeSpec, order: ReceiveOrder): Promise<void> {
+  private async receiveFiles(pool: PoolSpec, path: string, volume: VolumeSpec, order: ReceiveOrder, pass: number): Promise<void> {
     await receiveByRsync(this.parts.sidecar, path, order.channel, {
+      ...comparisonIn(order, pass),
       features: order.type.features,
       signal: order.signal,
       onProgress: order.onProgress,

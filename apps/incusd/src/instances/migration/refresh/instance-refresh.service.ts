@@ -48,6 +48,7 @@ export interface ArrivingSnapshot {
 interface SnapshotPlan {
   /** The names of the snapshots to transfer. */
   readonly missing: readonly string[];
+  readonly sharesSnapshot: boolean;
   readonly steps: readonly Step[];
 }
 
@@ -85,13 +86,17 @@ export class InstanceRefresh {
     source: readonly Pick<NewInstanceSnapshot, 'name' | 'createdAt'>[] | undefined,
     excludeOlder: boolean,
   ): Promise<SnapshotPlan> {
-    if (source === undefined) return { missing: [], steps: [] };
+    if (source === undefined) return { missing: [], sharesSnapshot: false, steps: [] };
     const own = this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
     // The migration protocol has the times of instance snapshots in seconds.
     const difference = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
     const missing = difference.missing.map(({ name }) => name);
     this.store.readNow((view) => requireSnapshotsAllowed(view, instance.project, missing.length));
-    return { missing, steps: await this.shared.planRefresh(caller, this.kind, instance, difference) };
+    return {
+      missing,
+      sharesSnapshot: difference.sharesSnapshot,
+      steps: await this.shared.planRefresh(caller, this.kind, instance, difference),
+    };
   }
 
   /** @param receive Puts the new files and snapshots in place, as `ReceiveOrder.refresh` says; undoes itself on failure. */

@@ -118,7 +118,6 @@ export class MigrationSourceService {
     const order = {
       channel: peer.fs,
       type,
-      refresh,
       volumeOnly: !withSnapshots,
       allowInconsistent: options.allowInconsistent,
       signal,
@@ -127,7 +126,11 @@ export class MigrationSourceService {
     const passes = runs && type.method === 'rsync' && answer.criu === CRIU_NONE ? 2 : 1;
     const transfer = async (pass: number): Promise<void> => {
       const send = (): Promise<void> =>
-        this.transfers.send(volume, snapshot?.name, { ...order, snapshots: pass === 0 ? accepted.snapshots : [] });
+        this.transfers.send(volume, snapshot?.name, {
+          ...order,
+          refresh: refresh && pass === 0,
+          snapshots: pass === 0 ? accepted.snapshots : [],
+        });
       // Files may change during the first pass; the second pass, with the guest frozen, corrects them.
       const mayChange = snapshot !== undefined || options.allowInconsistent || isStream(type.method);
       await (!mayChange && pass === passes - 1 ? this.copies.still(caller, instance, send) : send());
