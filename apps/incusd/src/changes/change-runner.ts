@@ -74,6 +74,7 @@ export class ChangeRunner {
         records.some((one) => blocks(record, one)),
       );
       if (blocking !== undefined) throw unfinished(blocking);
+      await this.recovery.requireFree(records);
       await this.journal.open([...records, ...removed]);
       // A record that may have replaced a pending one is left to recovery.
       const unused = new Set([...records, ...(stuck.length === 0 ? removed : [])]);
@@ -84,7 +85,7 @@ export class ChangeRunner {
       } finally {
         for (const record of open) if (!unused.has(record)) this.defer(record);
         for (const record of unused) this.journal.close(record);
-        // The step may have failed because a volume without a row has that name.
+        // The step may have failed because a different member has just taken that name in a shared pool.
         if (unused.size > 0) await this.journal.sync();
       }
     });

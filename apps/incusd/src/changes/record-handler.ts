@@ -6,6 +6,8 @@ import type { JournalRecord, RecordKind } from './records.js';
  * after a crash. So each must be safe to repeat, wherever the step stopped.
  */
 export interface RecordHandler<Kind extends RecordKind> {
+  /** Runs before the record is written. @throws Fault if `undo` would remove data that is already there */
+  requireFree?(record: JournalRecord<Kind>): Promise<void>;
   /** The rows decide. */
   isCommitted(view: View, record: JournalRecord<Kind>): boolean;
   /** Removes what the step kept for its undo. */

@@ -26,12 +26,23 @@ afterEach(async () => {
 });
 afterAll(() => slice.dispose());
 
-test('the record of a creation that a volume without a row has refused is deleted durably', async () => {
-  mkdirSync(inDaemon('storage-pools/pool/custom/default_lost'));
+test.each([
+  ['volume', volume('lost')[0], 'custom/default_lost'],
+  ['instance', instance('lost')[0], 'containers/lost'],
+])('no record is written for a new %s whose name a volume without a row has', async (_noun, create, path) => {
+  mkdirSync(inDaemon(`storage-pools/pool/${path}`));
+  const put = jest.spyOn(slice.local.journal, 'put');
+  expect(await create(slice)).toContain(`Volume path "${path}" already exists`);
+  expect([put.mock.calls, existsSync(inDaemon(`storage-pools/pool/${path}`))]).toEqual([[], true]);
+});
+
+test('the record of a creation whose name was taken after the check is deleted durably', async () => {
+  mkdirSync(inDaemon('storage-pools/pool/custom/default_taken'));
+  jest.spyOn(slice.pools.volumes, 'exists').mockResolvedValueOnce(false);
   const synced: number[] = [];
   jest.spyOn(slice.local.journal, 'sync').mockImplementation(async () => void synced.push(slice.local.journal.list().length));
-  expect(await volume('lost')[0](slice)).toContain('already exists');
-  expect([synced, existsSync(inDaemon('storage-pools/pool/custom/default_lost'))]).toEqual([[1, 0], true]);
+  expect(await volume('taken')[0](slice)).toContain('already exists');
+  expect([synced, existsSync(inDaemon('storage-pools/pool/custom/default_taken'))]).toEqual([[1, 0], true]);
 });
 
 test('a rename onto the exports of a former instance fails, and leaves both as they were', async () => {

@@ -111,6 +111,11 @@ export class Recovery {
     }
   }
 
+  /** See {@link RecordHandler.requireFree}. */
+  async requireFree(records: readonly JournalRecord[]): Promise<void> {
+    for (const record of records) await this.handlerOf(record).requireFree?.(record);
+  }
+
   async storeOutcome(record: JournalRecord, isCommitted: boolean): Promise<void> {
     const decided = this.handlerOf(record).withOutcome?.(record, isCommitted);
     if (decided !== undefined) await this.journal.write(decided);

@@ -62,6 +62,7 @@ export class InstanceHandlers {
     };
     return {
       'instance-creation': {
+        requireFree: ({ volume }) => this.volumes.requireFree(volumeAt(volume)),
         isCommitted: (view, { volume }) =>
           Object.values(rowOf(view, volume)?.expandedDevices ?? {}).some((one) => isRootDisk(one) && one['pool'] === volume.pool),
         undo: (record) => this.remove(record),

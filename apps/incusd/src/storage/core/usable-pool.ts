@@ -1,7 +1,7 @@
 import type { CopySource, PoolSpec, SnapshotRef, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { PoolCapabilities, StorageDriver } from '@incus/drivers/storage/driver.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
-import { sourcePath } from '@incus/drivers/storage/layout/volume-layout.js';
+import { alreadyThere, sourcePath } from '@incus/drivers/storage/layout/volume-layout.js';
 
 /** A pool that can be used on this member right now. */
 export interface UsablePool {
@@ -26,4 +26,9 @@ export async function copySource(source: UsablePool, from: VolumeRef | SnapshotR
   if (!('snapshot' in from) || source.spec.path === target.spec.path) return plain;
   const path = await source.driver.snapshots.activate(source.spec, from);
   return path === sourcePath(plain) ? plain : { ...plain, path };
+}
+
+/** @throws Fault `conflict` if the pool has a volume of this name */
+export async function requireFreeName({ driver, spec }: UsablePool, volume: VolumeRef): Promise<void> {
+  if (await driver.volumes.exists(spec, volume)) throw alreadyThere('Volume', spec, driver.volumes.path(spec, volume));
 }

@@ -7,7 +7,7 @@ import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { RecordHandlers } from '../../changes/record-handler.js';
 import type { CustomVolume, Generation, JournalRecord, Place } from '../../changes/records.js';
 import { StoreOf } from '../../store.port.js';
-import type { UsablePool } from '../core/usable-pool.js';
+import { requireFreeName, type UsablePool } from '../core/usable-pool.js';
 import { refOf, volumePlace } from '../core/volume-names.js';
 import { ExportFiles } from '../exports/export-files.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
@@ -38,6 +38,7 @@ export class VolumeHandlers {
     return {
       'volume-creation': {
         lock,
+        requireFree: ({ volume }) => requireFreeName(this.mounts.usable(volume.pool), refOf(keyOf(volume))),
         isCommitted: (view, { volume }) => this.row(view, volume) !== undefined,
         undo: ({ volume }) => this.remove(volume),
       },

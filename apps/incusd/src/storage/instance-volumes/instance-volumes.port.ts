@@ -40,6 +40,8 @@ export interface InstanceVolumes {
   insert(tx: Tx, volume: InstanceVolume, config: Readonly<Record<string, string>>): Promise<void>;
   removeRow(tx: Tx, volume: InstanceVolume): Promise<void>;
   renameRow(tx: Tx, volume: InstanceVolume, newName: string): Promise<void>;
+  /** @throws Fault `conflict` if the pool has a volume of this name, with or without a row */
+  requireFree(volume: InstanceVolume): Promise<void>;
   /**
    * The directory on disk, from an image, filled or empty, with the link `containers/KEY`. Undoes itself on failure.
    * @param ownerUid Host uid that owns the volume's directory: the base of the id map, 0 for a privileged instance.

@@ -25,7 +25,7 @@ import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { clock } from '../../clock.js';
 import { StoreOf } from '../../store.port.js';
-import { capabilitiesOf } from '../core/usable-pool.js';
+import { capabilitiesOf, requireFreeName } from '../core/usable-pool.js';
 import { HeldVolumes } from '../custom-volumes/held-volumes.js';
 import { InstanceLinks } from './instance-links.js';
 import type { AttachedName, AttachedVolume, FilledVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
@@ -95,6 +95,10 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   async renameRow(tx: Tx, volume: InstanceVolume, newName: string): Promise<void> {
     await renameStorageVolume(tx, getStorageVolume(tx, volume).id, newName);
+  }
+
+  requireFree(volume: InstanceVolume): Promise<void> {
+    return requireFreeName(this.mounts.usable(volume.pool), refOf(volume));
   }
 
   async create(
