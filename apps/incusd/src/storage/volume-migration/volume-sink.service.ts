@@ -157,6 +157,8 @@ export class VolumeSinkService {
       countedSizeStep(this.store, pool, { ...target, config }),
       // The source of a move is deleted next.
       { apply: async () => pool.driver.volumes.flush?.(pool.spec, refOf(target)) },
+      // A source that has failed or restarted keeps its volume, and may have written to it since.
+      ...(move === undefined ? [] : [{ apply: async () => peer.requireOpen() }]),
     ]);
   }
 
