@@ -8,6 +8,7 @@ import { isReplicaName } from '../layout/replica-names.js';
 import { isDisk } from '../layout/volume-content.js';
 import { freeVolumePath, listVolumes, snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { receiveDocument, sendDocument } from '../transport/channel.js';
+import { removeIfEmpty } from '../tree-driver/tree-paths.js';
 import { COPY, filled, readFiles, writeFiles } from './fake-trees.js';
 
 /** Works only between fakes: each update sends all files. */
@@ -72,7 +73,8 @@ export class FakeReplicas implements Replicas {
     await rename(volumePath(pool, tree), snapshotPath(pool, snapshot));
   }
 
-  demote(pool: PoolSpec, from: VolumeRef | SnapshotRef, tree: VolumeRef): Promise<void> {
-    return this.rename(pool, from, tree);
+  async demote(pool: PoolSpec, from: VolumeRef | SnapshotRef, tree: VolumeRef): Promise<void> {
+    if (!('snapshot' in from)) await removeIfEmpty(snapshotsPath(pool, from));
+    await this.rename(pool, from, tree);
   }
 }

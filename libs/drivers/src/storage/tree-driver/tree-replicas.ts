@@ -22,6 +22,7 @@ import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeReplicas, TreeParts } from './tree-parts.js';
 import { syncDirectory, syncFileSystem } from '../trees/durable.js';
+import { removeIfEmpty } from './tree-paths.js';
 
 /** No compression: members are close to each other, and a frozen guest waits for the last pass. */
 const RSYNC = { features: ['xattrs', 'delete'], isExact: true } as const;
@@ -117,6 +118,8 @@ export class TreeReplicas implements Replicas {
   async demote(pool: PoolSpec, from: VolumeRef | SnapshotRef, tree: VolumeRef): Promise<void> {
     const [trees, path] = [await this.parts.pools.trees(pool), sourcePath({ pool, from })];
     await this.parts.files.end(path);
+    // A crash after the demotion of the last snapshot leaves their directory.
+    if (!('snapshot' in from)) await removeIfEmpty(snapshotsPath(pool, from));
     // Only snapshots that are plain directories can become writable trees by a rename.
     if ('snapshot' in from && (trees.clonesAtOnce || trees.areMounts === true))
       await this.staged(pool, tree, (_trees, staged) => this.clone(trees, pool, from, staged, NEVER));
