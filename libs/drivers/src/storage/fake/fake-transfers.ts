@@ -1,8 +1,9 @@
-import { rename } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { conflict } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { Transfers } from '../contract/transfers.js';
-import { snapshotPath, sourcePath, volumePath } from '../layout/volume-layout.js';
+import { snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { receiveDocument, sendDocument } from '../transport/channel.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
 import type { FakeSteps } from './fake-steps.js';
@@ -34,6 +35,10 @@ export class FakeTransfers implements Transfers {
     for (const snapshot of order.snapshots) trees.push([snapshotPath(pool, { ...volume, snapshot }), await receiveDocument(order.channel)]);
     for (let pass = 0; pass < (order.twice ? 2 : 1); pass++) trees.push([path, await receiveDocument(order.channel)]);
     if (order.refresh) await rename(path, formerOf(path));
-    for (const [target, files] of trees) await writeFiles(target, files as Record<string, string | null>);
+    await Undo.run(async (undo) => {
+      for (const made of order.refresh ? [] : [path, snapshotsPath(pool, volume)])
+        undo.add('remove the received content', () => rm(made, { recursive: true, force: true }));
+      for (const [target, files] of trees) await writeFiles(target, files as Record<string, string | null>);
+    });
   }
 }

@@ -117,7 +117,7 @@ export class FakeVolumes implements Volumes {
     await this.steps.run('deleteVolume');
     if ((await listSnapshots(pool, volume)).length > 0) throw conflict('Cannot remove a volume that has snapshots');
     this.trees.delete(volumePath(pool, volume));
-    await rm(volumePath(pool, volume), { recursive: true, force: true });
+    for (const path of [snapshotsPath(pool, volume), volumePath(pool, volume)]) await rm(path, { recursive: true, force: true });
   }
 
   async replace(pool: PoolSpec, volume: VolumeRef, source: CopySource, signal: AbortSignal): Promise<void> {
