@@ -1,7 +1,7 @@
 /** The end of a round: every snapshot, export and backup must restore, and then everything must be deletable. */
 import { isDependent, profileNamesOf, savedInstancesOf } from './relations.js';
 import type { Command } from './script.js';
-import { deleteRepository, addRepository, restoreInstanceBackup, restoreVolumeBackup } from './steps/backups.js';
+import { deleteRepository, addRepository, restorableVolumes, restoreInstanceBackup, restoreVolumeBackup } from './steps/backups.js';
 import { deleteBucket, importBucket } from './steps/buckets.js';
 import { importInstance, importVolume } from './steps/exports.js';
 import { deleteInstance, power } from './steps/instances.js';
@@ -60,7 +60,7 @@ function* archive(now: Now): Steps {
     ...Object.keys(volumeExports).map((file) => ['import a volume', importVolume(file, PLACE)] as const),
     ...Object.keys(bucketExports).map((file) => ['import a bucket', importBucket(file, PLACE)] as const),
     ...Object.values(instanceBackups).map((saved) => ['restore a backup', restoreInstanceBackup(saved, PLACE)] as const),
-    ...Object.values(volumeBackups).map((saved) => ['restore a backup of a volume', restoreVolumeBackup(saved, PLACE)] as const),
+    ...restorableVolumes(now().archive).map((saved) => ['restore a backup of a volume', restoreVolumeBackup(saved, PLACE)] as const),
   ]) {
     yield restore;
     yield* data(now);

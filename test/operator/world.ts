@@ -41,6 +41,8 @@ export interface Hints {
   replicas?: string | undefined;
   /** `incus apply --prune` may delete it. */
   isApplied?: boolean;
+  /** Only in the archive: a different member has a backup of the same name. */
+  isAmbiguous?: boolean;
   /** Only in the archive: the present name of each saved profile, or null if it is deleted. */
   followedProfiles?: Record<string, string | null>;
 }

@@ -62,6 +62,16 @@ test('a move without snapshots in a shared pool deletes their files', () => {
   ok('delete s');
 }, 120_000);
 
+test('an evacuation leaves an instance where it is if the name of its dependent volume is taken elsewhere', () => {
+  ok('create owner --empty -s local --target m2');
+  for (const member of ['m1', 'm2']) ok(`storage volume create local own --target ${member}`);
+  ok('config device add owner data disk pool=local source=own path=/data dependent=true');
+  ok('cluster evacuate m2 --force');
+  expect(ok('list owner -f csv -c nL')).toBe('owner,m2');
+  ok('cluster restore m2 --force');
+  ok('delete owner');
+}, 120_000);
+
 test('a volume in a shared directory outlives the member that created it', () => {
   ok('storage volume create shared data --target m2');
   ok('config device add c shared disk pool=shared source=data path=/shared');

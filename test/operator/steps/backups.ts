@@ -23,8 +23,14 @@ const restoringTo = ({ pool, member, project }: Place): string => `--storage ${p
 const requireRepository = ({ repositories }: World): true => get(repositories, REPOSITORY);
 
 function backUpVolume(archive: Archive, volume: Volume): void {
-  archive.volumeBackups[nameOfVolume(volume)] = { ...volume, snapshots: {} };
+  const former = archive.volumeBackups[nameOfVolume(volume)];
+  const isAmbiguous = former !== undefined && (former.hints.isAmbiguous === true || former.member !== volume.member);
+  archive.volumeBackups[nameOfVolume(volume)] = { ...volume, snapshots: {}, hints: { isAmbiguous } };
 }
+
+/** The client asks for an ID if different members have backed up volumes of one name. */
+export const restorableVolumes = ({ volumeBackups }: Archive): Volume[] =>
+  Object.values(volumeBackups).filter(({ hints }) => hints.isAmbiguous !== true);
 
 const withRepository =
   (choose: StepKind['choose']) =>
@@ -115,6 +121,6 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
   },
   'restore a backup of a volume': {
     weight: 1,
-    choose: withRepository((choice) => restoreVolumeBackup(choice.of(Object.values(choice.archive.volumeBackups)), choice.volumePlace())),
+    choose: withRepository((choice) => restoreVolumeBackup(choice.of(restorableVolumes(choice.archive)), choice.volumePlace())),
   },
 };

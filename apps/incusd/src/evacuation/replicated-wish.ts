@@ -17,7 +17,7 @@ interface WithReplicas {
 
 /** A replicated instance prefers the members that keep its copies. Its local custom volumes can follow it only there. */
 export function withReplicas(view: View, instance: InstanceRecord): WithReplicas {
-  const plain = { devices: withoutDependents(view, instance), limits: {} };
+  const plain = withDependents(view, instance);
   if (replicationEntries(instance.expandedConfig).length === 0) return plain;
   const plan = planReplication(view, instance, isSharedPool);
   const preferred = plan.targets.filter(({ id }) => volumeObstacle(view, plan, id) === undefined).map(({ name }) => name);
@@ -31,10 +31,17 @@ export function withReplicas(view: View, instance: InstanceRecord): WithReplicas
   };
 }
 
-/** Dependent volumes are moved with a root volume that is on a local pool. */
-function withoutDependents(view: View, instance: InstanceRecord): DevicesMap {
+/** Dependent volumes are moved with a root volume that is on a local pool, to a member where their names are free. */
+function withDependents(view: View, instance: InstanceRecord): WithReplicas {
   const { expandedDevices } = instance;
-  if (dependentDisks(expandedDevices).length === 0 || planReplication(view, instance, isSharedPool).volumes.length === 0)
-    return expandedDevices;
-  return Object.fromEntries(Object.entries(expandedDevices).filter(([, device]) => !isDependentDisk(device)));
+  const plan = dependentDisks(expandedDevices).length === 0 ? undefined : planReplication(view, instance, isSharedPool);
+  if (plan === undefined || plan.volumes.length === 0) return { devices: expandedDevices, limits: {} };
+  const unfit = listNodes(view).flatMap(({ id, name }) => {
+    const obstacle = id === instance.nodeId ? undefined : volumeObstacle(view, plan, id);
+    return obstacle === undefined ? [] : [[name, `cannot take its volumes: ${obstacle}`] as const];
+  });
+  return {
+    devices: Object.fromEntries(Object.entries(expandedDevices).filter(([, device]) => !isDependentDisk(device))),
+    limits: unfit.length === 0 ? {} : { unfit: new Map(unfit) },
+  };
 }
