@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Fault, faultFrom } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { type NodeRecord, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -32,6 +33,8 @@ export class RepeatedRequests {
   /** Lets the operation of a request continue on the new member. */
   prepare(request: FastifyRequest): void {
     if (request.method === 'GET' || !this.thisMember.isClustered || !ABOUT_INSTANCE.test(request.url)) return;
+    // A download has one reply, which the operation of a different member cannot continue.
+    if (request.headers.accept === 'application/octet-stream') return;
     request.caller = { ...request.caller, repeat: (error, signal) => this.repeatOperation(request, error, signal) };
   }
 
@@ -53,10 +56,15 @@ export class RepeatedRequests {
     const begun = await this.peers.ask<OperationRecord>(node, call, caller);
     const path = `/1.0/operations/${begun.id}`;
     const ended = this.peers.ended(node, begun, caller);
-    await Promise.race([ended, signal.aborted || once(signal, 'abort')]);
-    if (signal.aborted) await this.peers.ask(node, { method: 'DELETE', path }, caller);
-    await ended;
-    return this.peers.ask<OperationRecord>(node, { method: 'GET', path }, caller);
+    try {
+      await Promise.race([ended, signal.aborted || once(signal, 'abort')]);
+      // The cancellation is refused if the operation has just ended. Either way its own outcome is the answer.
+      if (signal.aborted) await Promise.allSettled([this.peers.ask(node, { method: 'DELETE', path }, caller)]);
+      await ended;
+      return await this.peers.ask<OperationRecord>(node, { method: 'GET', path }, caller);
+    } catch (cause) {
+      throw cause instanceof Fault && cause.kind === 'unavailable' ? faultFrom('The operation may have succeeded', cause) : cause;
+    }
   }
 
   /** Waits for the end of the move. @throws The given error if the request cannot be repeated */
@@ -72,7 +80,7 @@ export class RepeatedRequests {
     // This member plans a copy again, and answers for a name that no instance has any more.
     const node = owner ?? this.peers.find(this.thisMember.id);
     if (node === undefined) throw error;
-    const passed = { 'if-match': headers['if-match'] ?? '', [REPEATS_HEADER]: String(repeats + 1) };
+    const passed = { 'if-match': headers['if-match'] ?? '', accept: headers.accept ?? '*/*', [REPEATS_HEADER]: String(repeats + 1) };
     return { node, call: { method, path: url, body, headers: passed, timeoutMs: ANSWER_MS } };
   }
 }

@@ -1,6 +1,7 @@
 import { Pause, Play, Power, RotateCw, Square, type LucideIcon } from 'lucide-react';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { Instance } from '@incus/api/instances/instance.js';
+import type { Server } from '@incus/api/server/server.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { appendQuery, path, type Query } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
@@ -62,6 +63,9 @@ export const power = (instance: InstanceName, { body }: PowerAction): Promise<un
 const PROTECTION = 'security.protection.delete';
 
 export async function deleteInstance(name: InstanceName): Promise<void> {
+  const { value: server } = await client.get<Server>('/1.0');
+  if (server.api_extensions.includes('x_force_delete')) return void (await request('DELETE', instanceUrl(name, '', { 'x-force': 'true' })));
+  // During an upgrade, the instance's member may not know that yet.
   const { value: instance } = await client.get<Instance>(instanceUrl(name));
   // The server would refuse only after the forced stop.
   if (isTrue(instance.expanded_config?.[PROTECTION])) throw new Error(`It is protected by ${PROTECTION}`);

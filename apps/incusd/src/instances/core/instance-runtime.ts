@@ -1,5 +1,5 @@
 import { Injectable, Inject } from '@nestjs/common';
-import { conflict, Fault } from '@incus/base/fault.js';
+import { conflict, Fault, notFound } from '@incus/base/fault.js';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
@@ -132,8 +132,10 @@ export class InstanceRuntime {
    * @throws Fault `internal` with the message of Incus if the wait ends first
    */
   exclusive<T>(id: number, activity: Activity, work: () => Promise<T>, { timeoutMs, leavesFiles = false }: LockOptions = {}): Promise<T> {
+    const requireSameProject = this.projectGuard(id);
     const locked = async (): Promise<T> => {
       if (this.departed.has(id)) throw instanceMoved(this.moves.get(id));
+      requireSameProject();
       this.activities.set(id, activity);
       try {
         const held = this.nbdLocks.get(id);
@@ -204,6 +206,12 @@ export class InstanceRuntime {
     await this.nbdLocks.get(id)?.lock.requireReleased();
   }
 
+  /** For a deletion that has locked the instance for its stop. Interrupts backups and exports. @throws Fault as {@link requireNoNbd} */
+  async requireUnread(id: number): Promise<void> {
+    await this.nbdLocks.get(id)?.lock.requireReleased('delete');
+    await this.exports.requireEnded(id, 'delete');
+  }
+
   /** As {@link requireNoNbd}, for readers only. @param urgent See {@link NbdLock.requireReleased}. */
   async requireNoReader(id: number, urgent?: string): Promise<void> {
     const lock = this.nbdLocks.get(id)?.lock;
@@ -222,11 +230,21 @@ export class InstanceRuntime {
 
   /** Runs a whole move after the earlier ones, with its steps outside the lock. Requests that find the instance gone wait for its end. */
   async moving(id: number, move: () => Promise<void>): Promise<void> {
-    const running = this.moves.get(id)?.then(move) ?? move();
+    const requireSameProject = this.projectGuard(id);
+    const running = this.moves.get(id)?.then(requireSameProject).then(move) ?? move();
     const all = Promise.allSettled([running]);
     this.moves.set(id, all);
     void all.then(() => this.moves.get(id) === all && this.moves.delete(id));
     await running;
+  }
+
+  /** A request that waits must not follow its instance into a project where the caller may have no rights. @returns The check for after the wait */
+  private projectGuard(id: number): () => void {
+    const projectNow = (): string | undefined => this.store.readNow((view) => findInstanceById(view, id))?.project;
+    const before = this.moves.has(id) ? projectNow() : undefined;
+    return () => {
+      if (before !== undefined && projectNow() !== before) throw notFound('Instance not found');
+    };
   }
 
   /** Records that the instance has moved to a different member. Called while holding its lock. */

@@ -29,14 +29,16 @@ export class ForcedDeletes {
 
   remove(caller: Caller, given: InstanceRecord): Promise<void> {
     const current = (): InstanceRecord | undefined => this.store.readNow((view) => findInstanceById(view, given.id));
-    return this.queue.run(given, { activity: 'delete', graceMs: 0, record: { caller, event: 'instance-stopped' } }, async () => {
+    return this.queue.run(given, { activity: 'stop', graceMs: 0, record: { caller, event: 'instance-stopped' } }, async () => {
       if (this.runtime.isRunning(given.id)) {
         const instance = await this.queue.current(given);
         this.check(caller, instance);
         await this.stops.stop(caller, instance, KILL);
       }
       // The stop deletes an ephemeral instance.
-      if (!given.ephemeral || current() !== undefined) await this.deletes.removeLocked(caller, given);
+      if (given.ephemeral && current() === undefined) return;
+      await this.runtime.requireUnread(given.id);
+      await this.deletes.removeLocked(caller, given);
     });
   }
 }

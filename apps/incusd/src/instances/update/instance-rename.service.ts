@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, invalid } from '@incus/base/fault.js';
+import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import type { InstancePost } from '@incus/api/instances/instance.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import {
@@ -61,6 +61,8 @@ export class InstanceRenameService {
   private async renameNow(caller: Caller, given: InstanceRecord, newName: string): Promise<void> {
     await this.runtime.exclusive(given.id, 'rename', async () => {
       const instance = await this.store.read((view) => instanceById(view, given.id));
+      // A second rename must not take the instance from its new name.
+      if (instance.project !== given.project || instance.name !== given.name) throw notFound('Instance not found');
       if (this.runtime.isRunning(instance.id)) throw invalid('Renaming of running instance not allowed');
       const volume = rootVolumeOf(instance);
       const cloudInitId = randomUUID();

@@ -11,20 +11,20 @@ const at = (name: string, day: number, more = ''): Snapshot => ({
   createdAt: `2026-01-0${day}T00:00:00${more}Z`,
 });
 
-const compare = (source: readonly Snapshot[], target: readonly Snapshot[], excludeOlder: boolean, resolutionMs = 1000): object => {
+const compare = (source: readonly Snapshot[], target: readonly Snapshot[], excludeOlder: boolean): object => {
   const { missing, extra } = compareSnapshots(
     source,
     target.map((one, id) => ({ ...one, id })),
-    { excludeOlder, resolutionMs },
+    { excludeOlder },
   );
   return { missing: missing.map(({ name }) => name), extra: extra.map(({ name }) => name) };
 };
 
 test('snapshots with the same name and time stay; the others are copied or deleted', () => {
   const source = [at('a', 1, '.25'), at('b', 2), at('c', 3)];
-  const target = [at('a', 1, '.75'), at('b', 1), at('own', 2)];
+  const target = [at('a', 1), at('b', 1), at('own', 2)];
   expect(compare(source, target, false)).toEqual({ missing: ['b', 'c'], extra: ['b', 'own'] });
-  expect(compare(source, target, false, 1)).toEqual({ missing: ['a', 'b', 'c'], extra: ['a', 'b', 'own'] });
+  expect(compare(source, [at('a', 1, '.75')], false)).toEqual({ missing: ['a', 'b', 'c'], extra: ['a'] });
   expect(compare(source, [], false)).toEqual({ missing: ['a', 'b', 'c'], extra: [] });
   expect(compare([], target, false)).toEqual({ missing: [], extra: ['a', 'b', 'own'] });
 });

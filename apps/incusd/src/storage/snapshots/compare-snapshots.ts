@@ -8,8 +8,6 @@ interface Snapshot {
 interface Comparison {
   /** Leaves out snapshots that are older than the newest that both sides have. */
   readonly excludeOlder: boolean;
-  /** How exactly both sides know the times, in milliseconds. */
-  readonly resolutionMs: number;
 }
 
 export interface SnapshotDifference<S extends Snapshot = Snapshot> {
@@ -24,16 +22,19 @@ export interface SnapshotDifference<S extends Snapshot = Snapshot> {
 /** For a refresh that leaves the snapshots alone. */
 export const NO_DIFFERENCE: SnapshotDifference<never> = { missing: [], extra: [], sharesSnapshot: false };
 
+/** Stock servers and older releases send the times of instance snapshots in whole seconds. */
+const isSameTime = (a: number, b: number): boolean => a === b || a === b - (b % 1000) || b === a - (a % 1000);
+
 /** Decides which snapshots a refresh copies and deletes. Two are the same when they have the same name and time. */
 export function compareSnapshots<S extends Snapshot>(
   source: readonly S[],
   target: readonly StoredSnapshot[],
-  { excludeOlder, resolutionMs }: Comparison,
+  { excludeOlder }: Comparison,
 ): SnapshotDifference<S> {
-  const timeOf = ({ createdAt }: Snapshot): number => Math.floor(Date.parse(createdAt) / resolutionMs);
+  const timeOf = ({ createdAt }: Snapshot): number => Date.parse(createdAt);
   const sources = new Map(source.map((snapshot) => [snapshot.name, timeOf(snapshot)]));
   const targets = new Map(target.map((snapshot) => [snapshot.name, timeOf(snapshot)]));
-  const isShared = ({ name }: Snapshot): boolean => sources.get(name) === targets.get(name);
+  const isShared = ({ name }: Snapshot): boolean => isSameTime(sources.get(name) ?? NaN, targets.get(name) ?? NaN);
   const newestShared = Math.max(...target.filter(isShared).map(timeOf), -Infinity);
   const isWanted = (snapshot: S): boolean => targets.has(snapshot.name) || !excludeOlder || timeOf(snapshot) > newestShared;
   return {

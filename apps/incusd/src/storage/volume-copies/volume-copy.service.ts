@@ -196,7 +196,7 @@ export class VolumeCopyService {
     if (found.volume.contentType !== source.volume.contentType) throw invalid('Source and target volumes have different content types');
     if (found.volume.id === source.volume.id) throw invalid('A volume cannot be refreshed from itself');
     if (target.contentType === 'iso') throw new Fault('internal', `Volume of content type ${quote('iso')} cannot be refreshed`);
-    const difference = plan.withSnapshots ? compareSnapshots(found.wanted, found.has, { excludeOlder, resolutionMs: 1 }) : NO_DIFFERENCE;
+    const difference = plan.withSnapshots ? compareSnapshots(found.wanted, found.has, { excludeOlder }) : NO_DIFFERENCE;
     const { missing } = difference;
     await this.store.read((view) => requireSnapshotsAllowed(view, target.project, missing.length));
     const snapshotSteps = await this.snapshots.planRefresh(caller, this.kind, found.volume, difference);

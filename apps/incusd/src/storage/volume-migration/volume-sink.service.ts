@@ -158,7 +158,7 @@ export class VolumeSinkService {
       // The source of a move is deleted next.
       { apply: async () => pool.driver.volumes.flush?.(pool.spec, refOf(target)) },
       // A source that has failed or restarted keeps its volume, and may have written to it since.
-      ...(move === undefined ? [] : [{ apply: async () => peer.requireOpen() }]),
+      ...(move === undefined ? [] : [{ rows: async () => peer.requireOpen() }]),
     ]);
   }
 
@@ -180,7 +180,7 @@ export class VolumeSinkService {
     const offered = arriving(offer);
     const compared = post.source.volume_only
       ? NO_DIFFERENCE
-      : compareSnapshots(offered, has, { excludeOlder: post.source.refresh_exclude_older, resolutionMs: 1 });
+      : compareSnapshots(offered, has, { excludeOlder: post.source.refresh_exclude_older });
     this.store.readNow((view) => requireSnapshotsAllowed(view, target.project, compared.missing.length));
     const snapshotSteps = await this.snapshots.planRefresh(caller, this.kind, volume, compared);
     const snapshots = compared.missing;

@@ -83,10 +83,7 @@ export function followVolume(tx: Tx, volume: StorageVolumeRecord, to: Pick<Volum
 
 /** Keeps the disks of snapshots from reaching a later volume of the same name. Call it before the volume's row is deleted. */
 export function markDisksOfDeleted(tx: Tx, volume: StorageVolumeRecord): void {
-  changeDisks(tx, 'instances_snapshots', volume, (disk, device, snapshotId) =>
-    // The snapshots of a copy still name the dependent volume of its source, and a restore gives them the copy's own.
-    isDependentDisk(disk) && isDependentDisk(devicesOfParent(tx, snapshotId)[device]) ? disk : markedAsDeleted(disk),
-  );
+  changeDisks(tx, 'instances_snapshots', volume, (disk, device, snapshotId) => marked(tx, disk, device, snapshotId));
 }
 
 /** The same for a volume that moves to `to`, out of the reach of some snapshots. An instance that has it attached moves with it. */
@@ -94,10 +91,10 @@ export function markDisksLeftBy(tx: Tx, volume: StorageVolumeRecord, to: Omit<Vo
   const holders = new Set(holdersOf(tx, volume).map(({ id }) => id));
   const isShared = sharedDriverOf(tx, to.pool) !== undefined;
   const parent = `SELECT i.id, i.node_id AS nodeId FROM instances_snapshots o JOIN instances i ON i.id = o.instance_id WHERE o.id = ?`;
-  changeDisks(tx, 'instances_snapshots', volume, (disk, _device, snapshotId) => {
+  changeDisks(tx, 'instances_snapshots', volume, (disk, device, snapshotId) => {
     const { id, nodeId } = tx.get<{ id: number; nodeId: number }>(parent, snapshotId) ?? {};
     const isReached = to.project === volume.project && (isShared || nodeId === to.nodeId);
-    return isReached || holders.has(id) ? disk : markedAsDeleted(disk);
+    return isReached || holders.has(id) ? disk : marked(tx, disk, device, snapshotId);
   });
 }
 
@@ -105,13 +102,17 @@ export function markDisksLeftBy(tx: Tx, volume: StorageVolumeRecord, to: Omit<Vo
 export function markDisksOfMoved(tx: Tx, instanceId: number, from: DiskOwner, to: DiskOwner): void {
   const volumes = new DiskVolumes(tx);
   for (const { id, devices } of listInstanceSnapshots(tx, instanceId)) {
-    const marked = volumeDisks(devices).flatMap(([name, disk]) => {
+    const changed = volumeDisks(devices).flatMap(([name, disk]) => {
       const [former, next] = [volumes.of(from, disk), volumes.of(to, disk)];
-      return former === undefined || next === undefined || former.id === next.id ? [] : [[name, markedAsDeleted(disk)] as const];
+      return former === undefined || next === undefined || former.id === next.id ? [] : [[name, marked(tx, disk, name, id)] as const];
     });
-    if (marked.length > 0) setSnapshotDevices(tx, id, { ...devices, ...Object.fromEntries(marked) });
+    if (changed.length > 0) setSnapshotDevices(tx, id, { ...devices, ...Object.fromEntries(changed) });
   }
 }
+
+/** In a copy that release 0.2.0 made, snapshots name the dependent volume of its source. A restore gives them the copy's own. */
+const marked = (view: View, disk: ConfigMap, device: string, snapshotId: number): ConfigMap =>
+  isDependentDisk(disk) && isDependentDisk(devicesOfParent(view, snapshotId)[device]) ? disk : markedAsDeleted(disk);
 
 function devicesOfParent(view: View, snapshotId: number): DevicesMap {
   const devices = devicesJson('instances', 'instance_id', 'instance_device_id', 'o.instance_id');

@@ -32,6 +32,8 @@ export interface MigratedSnapshot {
   readonly createdAtS: number;
   readonly lastUsedAtS: number;
   readonly expiresAtS: number;
+  /** The milliseconds that `createdAtS` of an instance's snapshot leaves out. */
+  readonly createdAtFractionMs?: number | undefined;
 }
 
 export interface MigrationHeader {
@@ -150,6 +152,7 @@ const decodeSnapshot = (snapshot: WireSnapshot): MigratedSnapshot => ({
   createdAtS: snapshot.createdAtS ?? 0,
   lastUsedAtS: snapshot.lastUsedAtS ?? 0,
   expiresAtS: snapshot.expiresAtS ?? 0,
+  createdAtFractionMs: snapshot.createdAtFractionMs,
 });
 
 const encodeConfig = (config: Readonly<Record<string, string>>): WireConfig =>

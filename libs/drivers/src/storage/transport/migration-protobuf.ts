@@ -36,6 +36,8 @@ const SCHEMA = `
     optional int64 createdAtS = 8;
     optional int64 lastUsedAtS = 9;
     optional int64 expiresAtS = 10;
+    // Our own field.
+    optional uint32 createdAtFractionMs = 1000;
   }
   message ConfigEntry {
     optional string key = 1;
@@ -79,6 +81,7 @@ export interface WireSnapshot {
   readonly architecture?: number;
   readonly stateful?: boolean;
   readonly createdAtS?: number;
+  readonly createdAtFractionMs?: number | undefined;
   readonly lastUsedAtS?: number;
   readonly expiresAtS?: number;
 }

@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
 
 let slice: DaemonSlice;
 beforeEach(async () => {
@@ -59,6 +61,22 @@ describe('a move', () => {
     expect(volumes()).toEqual(['other_c2']);
     expect(await slice.ok('GET', '/1.0/instances/c2/snapshots?project=other')).toEqual([]);
     expect(await slice.ask('GET', '/1.0/instances/c1')).toMatchObject({ status: 404 });
+  });
+
+  test('to a different project does not take the requests along that wait for it', async () => {
+    await slice.ok('POST', '/1.0/profiles?project=other', { name: 'q', devices: { root: { type: 'disk', path: '/', pool: 'one' } } });
+    const { id } = slice.store.readNow((view) => getInstance(view, 'default', 'c1'));
+    const begun = await slice
+      .get(InstanceRuntime)
+      .exclusive(id, 'update', async () => [
+        await move({ project: 'other', Profiles: ['q'] }),
+        await move({ pool: 'two' }),
+        await slice.ask('POST', '/1.0/instances/c1/snapshots', { name: 'late' }),
+      ]);
+    const [first, second, snapshot] = await Promise.all(begun.map((answer) => slice.outcome(answer)));
+    expect([first, second]).toEqual(['', expect.stringContaining('Instance not found')]);
+    expect(snapshot).toContain('Instance not found');
+    expect(volumes()).toEqual(['other_c1']);
   });
 
   test('is refused for the same pool, a name in use, a missing target or a running instance', async () => {

@@ -88,8 +88,7 @@ export class InstanceRefresh {
   ): Promise<SnapshotPlan> {
     if (source === undefined) return { missing: [], sharesSnapshot: false, steps: [] };
     const own = this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
-    // The migration protocol has the times of instance snapshots in seconds.
-    const difference = compareSnapshots(source, own, { excludeOlder, resolutionMs: 1000 });
+    const difference = compareSnapshots(source, own, { excludeOlder });
     const missing = difference.missing.map(({ name }) => name);
     this.store.readNow((view) => requireSnapshotsAllowed(view, instance.project, missing.length));
     return {

@@ -15,7 +15,7 @@ export const arrivingSnapshots = (
     const { [DISK_SIZE_KEY]: _diskBytes, ...config } = snapshot.config;
     return {
       name: snapshot.name,
-      createdAt: timeOf(snapshot.createdAtS) ?? clock.timestamp(),
+      createdAt: timeOf(snapshot.createdAtS, snapshot.createdAtFractionMs) ?? clock.timestamp(),
       expiresAt: timeOf(snapshot.expiresAtS),
       stateful: staysStateful(snapshot, destination),
       description: '',
@@ -35,4 +35,4 @@ function devicesOf(snapshot: MigratedSnapshot, pool: string): DevicesMap {
 }
 
 /** Go's zero time is before 1970, and means that the time is not set. */
-const timeOf = (s: number): string | undefined => (s <= 0 ? undefined : new Date(s * 1000).toISOString());
+const timeOf = (s: number, ms = 0): string | undefined => (s <= 0 ? undefined : new Date(s * 1000 + (ms % 1000)).toISOString());

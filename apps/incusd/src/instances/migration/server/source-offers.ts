@@ -91,6 +91,7 @@ const migrated = (instance: InstanceRecord, snapshot: InstanceSnapshotRecord): M
   architecture: instance.architecture,
   stateful: snapshot.stateful,
   createdAtS: seconds(snapshot.createdAt),
+  createdAtFractionMs: Math.max(0, Date.parse(snapshot.createdAt) % 1000 || 0),
   lastUsedAtS: 0,
   expiresAtS: seconds(snapshot.expiresAt),
 });
