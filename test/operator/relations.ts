@@ -28,6 +28,10 @@ export const usersOf = (world: World, key: string): Instance[] =>
 
 export const isMounted = (world: World, key: string): boolean => usersOf(world, key).some(({ status }) => status !== 'Stopped');
 
+/** The server also counts an instance that an evacuation has stopped, and that the member's restore will start. */
+export const countsAsMounted = (world: World, key: string): boolean =>
+  isMounted(world, key) || usersOf(world, key).some(({ hints }) => hints.wasRunning === true);
+
 /** By disk. */
 export const dependentsOf = (world: World, { dependents, disks }: Instance): Record<string, Volume> =>
   Object.fromEntries(Object.keys(dependents).map((disk) => [disk, get(world.volumes, get(disks, disk))]));

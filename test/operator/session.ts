@@ -18,8 +18,13 @@ const BUG = /internal (server )?error|unexpected error|SQLITE_|TypeError|invaria
 /** With all members up, no error of the system reaches the user either. */
 const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
 const UNKNOWN_OUTCOME = /may have succeeded|is not known|saved but not in effect/;
-/** The other command changed the object after the client had read it, broke off its export, or is making the same backup. */
-const LOST_RACE = /ETag doesn't match|interrupted by a request to|is running already in repository/;
+/** The other command changed the object after the client had read it, broke off its export, made the same backup, or took a replica's source away. */
+const LOST_RACE = /ETag doesn't match|interrupted by a request to|is running already in repository|not updated: The instance has moved/;
+/** These change the devices of instances without their locks. The commit then refuses a change that was planned with the old name. */
+const RENAMES = /^(rename a (volume|network)|move a volume to a pool)$/;
+const MISSING_REFERENCE = /has no volume|Failed to load network/;
+/** Only the start after the change has failed. */
+const DONE_BUT_STOPPED = /is restored, but the instance did not start.*Storage pool volume not found/;
 
 export interface Finding {
   /** A shorter script must end with the same one. */
@@ -99,7 +104,8 @@ export class Session {
   private async attempt(step: Command): Promise<Ran> {
     const input = typeof step.input === 'function' ? await step.input(this.cluster) : step.input;
     const reply = await this.cluster.run(step.via, step.command, input);
-    return { step, reply, result: reply.status === 0 ? 'succeeded' : UNKNOWN_OUTCOME.test(reply.stderr) ? 'unknown' : 'failed' };
+    const isDone = reply.status === 0 || DONE_BUT_STOPPED.test(reply.stderr);
+    return { step, reply, result: isDone ? 'succeeded' : UNKNOWN_OUTCOME.test(reply.stderr) ? 'unknown' : 'failed' };
   }
 
   /** Judges the reply of a command that left the right world. */
@@ -113,6 +119,7 @@ export class Session {
     if (result === 'unknown') return 'its outcome is unknown without a cause';
     const others = ran.filter((other) => other.step !== step && other.result === 'succeeded').map((other) => other.step);
     if (ran.length > 1 && LOST_RACE.test(reply.stderr)) return undefined;
+    if (MISSING_REFERENCE.test(reply.stderr) && others.some(({ kind }) => RENAMES.test(kind))) return undefined;
     return wasDue(before, step, others, this.state.world) ? 'it was refused' : undefined;
   }
 

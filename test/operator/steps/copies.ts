@@ -88,6 +88,7 @@ export const COPY_STEPS: Record<string, StepKind> = {
         mayFail: (world) =>
           isBroken(get(world.instances, from.key)) ||
           !isEmpty(get(world.instances, from.key).disks) ||
+          (get(world.instances, from.key).hints.replicas?.split(',') ?? []).some((member) => !(member in world.members)) ||
           !isInService(world, (world.instances[key] ?? to).member),
       };
     },

@@ -11,6 +11,9 @@ function isHeldBack(world: World, instance: Instance, field: Field, value: strin
   if (field === 'project') return Object.values(instance.disks).some((key) => !isDependent(world, key));
   if (field === 'pool') return value === SHARED_POOL && !isEmpty(instance.dependents);
   if (localVolumesOf(world, instance).length === 0) return false;
+  // A running VM gives a point-in-time view of a block volume only if it has the volume once.
+  const disks = Object.values(instance.disks);
+  if (!isStopped(instance) && new Set(disks).size < disks.length && instance.type === 'virtual-machine') return true;
   const takesVolumes = flags.includes('--refresh') || !isEmpty(instance.dependents);
   return !takesVolumes || flags.includes('--instance-only') || instance.pool === SHARED_POOL || !canCarryVolumes(world, instance, value);
 }

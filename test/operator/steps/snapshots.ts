@@ -1,5 +1,5 @@
 /** Snapshots of instances and of custom volumes. */
-import { dependentsOf, isBroken, isDependent, isMounted } from '../relations.js';
+import { countsAsMounted, dependentsOf, isBroken, isDependent, isMounted } from '../relations.js';
 import {
   add,
   get,
@@ -47,6 +47,7 @@ export function restoreInstance(place: Place, name: string): Step {
         else volume.marker = get(volume.snapshots, name);
       }
       Object.assign(instance, snapshot);
+      if (isBroken(snapshot)) instance.status = 'Stopped';
     },
     // It could not start again.
     mayFail: (world) => instanceIn(world).status === 'Running' && isBroken(get(instanceIn(world).snapshots, name)),
@@ -60,7 +61,7 @@ export const restoreVolume = (place: Place, snapshot: string): Step => ({
     const volume = get(world.volumes, volumeKey(place));
     volume.marker = get(volume.snapshots, snapshot);
   },
-  mayFail: (world) => isDependent(world, volumeKey(place)),
+  mayFail: (world) => isDependent(world, volumeKey(place)) || countsAsMounted(world, volumeKey(place)),
 });
 
 const OF_INSTANCE = '/1.0/instances/{name}/snapshots';

@@ -1,6 +1,6 @@
 /** Custom volumes. */
-import { isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
-import { BLANK, get, isEmpty, type Place, requireThat, SHARED_POOL, take, type Volume, volumeKey, type World } from '../world.js';
+import { countsAsMounted, follow, isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
+import { BLANK, get, isEmpty, NOTHING, type Place, requireThat, SHARED_POOL, take, type Volume, volumeKey, type World } from '../world.js';
 import { type Choice, onMember, type Step, type StepKind } from './step.js';
 
 export const newVolume = (place: Place, type: Volume['type']): Volume => ({ ...place, type, marker: BLANK, snapshots: {}, hints: {} });
@@ -15,6 +15,7 @@ export const deleteVolume = (place: Place): Step => ({
   effect(world) {
     requireThat(usersOf(world, volumeKey(place)).length === 0, 'an unused volume');
     take(world.volumes, volumeKey(place));
+    follow(world, 'disks', volumeKey(place), NOTHING);
   },
 });
 
@@ -31,6 +32,7 @@ function move(choice: Choice, field: keyof Place, flag = ''): Step {
     },
     mayFail: (world) =>
       isDependent(world, key) ||
+      countsAsMounted(world, key) ||
       usersOf(world, key).some((user) => !reaches(user, to)) ||
       (from.pool === SHARED_POOL && get(world.volumes, key).member !== from.member),
   };
@@ -74,7 +76,7 @@ export const VOLUME_STEPS: Record<string, StepKind> = {
           putVolume(world, { ...source, ...to });
         },
         // A refresh must be sent to the member that is named as the volume's location.
-        mayFail: (world) => isMounted(world, volumeKey(to)) || (world.volumes[volumeKey(to)] ?? to).member !== member,
+        mayFail: (world) => countsAsMounted(world, volumeKey(to)) || (world.volumes[volumeKey(to)] ?? to).member !== member,
       };
     },
   },
@@ -86,7 +88,7 @@ export const VOLUME_STEPS: Record<string, StepKind> = {
       return {
         command: `query --wait -X POST /1.0/storage-pools/${pool}/volumes/custom/${name}/rebuild?project=${project}&target=${member} -d {}`,
         effect: (world) => (unmounted(world, key).marker = BLANK),
-        mayFail: (world) => !isEmpty(get(world.volumes, key).snapshots),
+        mayFail: (world) => countsAsMounted(world, key) || !isEmpty(get(world.volumes, key).snapshots),
       };
     },
   },

@@ -7,7 +7,7 @@ import { InstanceStartService } from '../lifecycle/instance-start.service.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { type RestorePlan, RestorePlanner, type RestoreRequest } from './restore-planner.js';
 import { SnapshotRollback } from './snapshot-rollback.js';
-import { invalid } from '@incus/base/fault.js';
+import { faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { reportOutdated } from '../devices/device-rules.js';
@@ -49,7 +49,10 @@ export class SnapshotRestoreService {
         throw wasRunning ? await afterRestart(error, start(false)) : error;
       }
       reportOutdated(caller, plan.instance.name, plan.outdated);
-      if (wasRunning || request.stateful) await start(request.stateful);
+      if (!wasRunning && !request.stateful) return;
+      await start(request.stateful).catch((error: unknown) => {
+        throw faultFrom('The snapshot is restored, but the instance did not start', error);
+      });
     });
   }
 }

@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { notFound } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../../access/caller.js';
@@ -57,13 +58,13 @@ export class InstanceMoves implements InstanceMover {
    * @param toMember The target's name; this member's own name for a move to another pool or project.
    * @throws Fault. The instance is then back where it was, and runs if it ran before.
    */
-  move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id'>, toMember: string, options: MoveOptions = {}): Promise<void> {
+  move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id' | 'name'>, toMember: string, options: MoveOptions = {}): Promise<void> {
     return this.runtime.moving(given.id, () => this.moveNow(caller, given, toMember, options));
   }
 
   private async moveNow(
     caller: Caller | undefined,
-    given: Pick<InstanceRecord, 'id'>,
+    given: Pick<InstanceRecord, 'id' | 'name'>,
     toMember: string,
     options: MoveOptions,
   ): Promise<void> {
@@ -74,6 +75,8 @@ export class InstanceMoves implements InstanceMover {
     if (copied !== undefined) return;
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
       const instance = await this.checks.checkLocked(given.id, target, options);
+      // A request names its instance, and a rename may have come first.
+      if (options.isScheduled !== true && instance.name !== given.name) throw notFound('Instance not found');
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
       if (wasRunning) {
         await this.planner.validate(instance, target, options);
