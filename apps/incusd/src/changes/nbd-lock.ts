@@ -47,7 +47,8 @@ export class NbdLock {
     await within(waitMs, this.released);
     if (this.isEnding) return this.released;
     if (reader === undefined) throw conflict(`${subject} is in use by an NBD client. Disconnect the client first`);
-    if (urgent === undefined) throw conflict(`${subject} is being read by "${reader.name}". Retry when that has ended, or cancel it`);
+    if (urgent === undefined)
+      throw conflict(`${subject} is being read by "${reader.name}". Retry when that has ended, or cancel it with "incus operation delete"`);
     reader.interrupt(conflict(`${subject} could not be read to the end: interrupted by a request to ${urgent} it`));
     await this.released;
   }

@@ -33,7 +33,7 @@ export const outdatedDevices = (view: View, instance: JudgedInstance): OutdatedD
 /** Tells the client of a restore which devices it has to correct. */
 export function reportOutdated({ warn }: Pick<Caller, 'warn'>, instance: string, devices: readonly OutdatedDevice[]): void {
   const lines = devices.map(({ name, reason }) => `Check device ${quote(name)} of instance ${quote(instance)}: ${reason.message}`);
-  if (lines.length > 0) warn?.(lines.join('\n'));
+  if (lines.length > 0) warn?.(lines.join('. '));
 }
 
 /** @throws Fault if a device is outdated, or a different instance uses something that it needs exclusively */

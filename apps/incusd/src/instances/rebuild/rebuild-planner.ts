@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, notFound } from '@incus/base/fault.js';
+import { EVERYDAY, Fault, notFound } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { keysOfType } from '@incus/api/instances/instance-config.js';
 import { listInstanceSnapshotNames } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
@@ -50,7 +50,7 @@ export class RebuildPlanner {
   /** Incus refuses containers with snapshots, although our drivers keep them. @throws Fault */
   refuseSnapshots({ type, project, name }: InstanceRecord): void {
     if (type === 'container' && this.store.readNow((view) => listInstanceSnapshotNames(view, project, name)).length > 0)
-      throw new Fault('internal', 'Cannot remove a volume that has snapshots');
+      throw new Fault('internal', 'Cannot remove a volume that has snapshots', EVERYDAY);
   }
 
   /** @param image Undefined: the instance becomes empty. @param imageKeys Those of an OCI image. @throws Fault */

@@ -5,9 +5,11 @@ import { demand } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { afterRestart } from '../lifecycle/failed-restart.js';
+import { InstanceStartService } from '../lifecycle/instance-start.service.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { PowerQueue } from '../lifecycle/power-queue.js';
-import { InstanceDeleteService } from './instance-delete.service.js';
+import { InstanceDeleteService, refuseProtected } from './instance-delete.service.js';
 
 /** Kills an instance if it runs, and deletes it. No other request gets between the two. */
 @Injectable()
@@ -17,6 +19,7 @@ export class ForcedDeletes {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(PowerQueue) private readonly queue: PowerQueue,
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
+    @Inject(InstanceStartService) private readonly starts: InstanceStartService,
     @Inject(InstanceDeleteService) private readonly deletes: InstanceDeleteService,
   ) {}
 
@@ -24,21 +27,28 @@ export class ForcedDeletes {
   check(caller: Caller, instance: InstanceRecord): void {
     const { id, project, name } = instance;
     if (this.runtime.isRunning(id)) demand(caller, 'can_update_state', { type: 'instance', project, name });
-    this.deletes.checkForced(instance);
+    refuseProtected(instance);
   }
 
   remove(caller: Caller, given: InstanceRecord): Promise<void> {
     const current = (): InstanceRecord | undefined => this.store.readNow((view) => findInstanceById(view, given.id));
     return this.queue.run(given, { activity: 'stop', graceMs: 0, record: { caller, event: 'instance-stopped' } }, async () => {
-      if (this.runtime.isRunning(given.id)) {
+      const wasRunning = this.runtime.isRunning(given.id);
+      if (wasRunning) {
         const instance = await this.queue.current(given);
         this.check(caller, instance);
         await this.stops.stop(caller, instance, KILL);
       }
       // The stop deletes an ephemeral instance.
       if (given.ephemeral && current() === undefined) return;
-      await this.runtime.requireUnread(given.id);
-      await this.deletes.removeLocked(caller, given);
+      try {
+        await this.runtime.requireUnread(given.id);
+        await this.deletes.removeLocked(caller, given);
+      } catch (error) {
+        // Mounts of the host show only after the stop.
+        const kept = wasRunning ? current() : undefined;
+        throw kept === undefined ? error : await afterRestart(error, this.starts.start(caller, kept, new AbortController().signal));
+      }
     });
   }
 }

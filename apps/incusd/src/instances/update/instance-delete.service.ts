@@ -39,14 +39,9 @@ export class InstanceDeleteService implements EphemeralRemover {
     refuseProtected(instance);
   }
 
-  /** As {@link check}, for an instance that is killed first. The stop deletes an ephemeral one, whatever protects it. */
-  checkForced(instance: InstanceRecord): void {
-    if (!instance.ephemeral || !this.runtime.isRunning(instance.id)) refuseProtected(instance);
-  }
-
   /** @param stopsFirst The instance is killed if it runs. @throws Fault as the deletion would */
   async plan(caller: Caller, instance: InstanceRecord, stopsFirst: boolean): Promise<ChangeEffect[]> {
-    if (stopsFirst) this.checkForced(instance);
+    if (stopsFirst) refuseProtected(instance);
     else this.check(instance);
     const isRunning = this.runtime.isRunning(instance.id);
     if (!isRunning) await this.foreign.check(rootVolumeOf(instance), { action: 'delete' });
@@ -99,6 +94,6 @@ export class InstanceDeleteService implements EphemeralRemover {
   }
 }
 
-function refuseProtected({ expandedConfig }: InstanceRecord): void {
+export function refuseProtected({ expandedConfig }: InstanceRecord): void {
   if (isTrue(expandedConfig['security.protection.delete'])) throw invalid('Instance is protected');
 }

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, Fault, invalid, notFound } from '@incus/base/fault.js';
+import { conflict, EVERYDAY, Fault, invalid, notFound } from '@incus/base/fault.js';
 import { expiryOf } from '@incus/api/values/expiry.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
@@ -180,6 +180,6 @@ const shown = ({ project }: Caller, named: NamedVolume, snapshot: string): Opera
 });
 
 function requireRestorable(view: View, volume: StorageVolumeRecord, snapshot: string): void {
-  if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances');
+  if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances', EVERYDAY);
   if (findVolumeSnapshot(view, volume.id, snapshot) === undefined) throw notFound('Snapshot not found');
 }
