@@ -1,4 +1,5 @@
-import { open } from 'node:fs/promises';
+import { closeSync, fdatasync, openSync } from 'node:fs';
+import { promisify } from 'node:util';
 import { sharedRead } from '@incus/base/shared-read.js';
 import type { Connection } from '../sqlite/connection.js';
 
@@ -31,11 +32,11 @@ export class JournalTable {
    * SQLite holds no lock on that file, so closing it is safe.
    */
   readonly sync = sharedRead(async () => {
-    const log = await open(`${this.connection.raw.name}-wal`, 'r');
+    const log = openSync(`${this.connection.raw.name}-wal`, 'r');
     try {
-      await log.datasync();
+      await promisify(fdatasync)(log);
     } finally {
-      await log.close();
+      closeSync(log);
     }
   });
 

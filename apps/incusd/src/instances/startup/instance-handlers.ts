@@ -86,9 +86,12 @@ export class InstanceHandlers {
   }
 
   private async remove({ volume, instanceId }: JournalRecord<'instance-creation'>): Promise<void> {
-    if (instanceId !== undefined) await this.runtime.driver(volume.type).forget({ id: instanceId, key: volumeAt(volume).key });
-    // Exports are kept by name, which a different instance may have taken.
-    if (this.instanceAt(volume) === undefined) await this.exports.removeAll(instancePlace(volumeAt(volume).key));
+    const { key } = volumeAt(volume);
+    await Promise.all([
+      instanceId === undefined || this.runtime.driver(volume.type).forget({ id: instanceId, key }),
+      // Exports are kept by name, which a different instance may have taken.
+      this.instanceAt(volume) !== undefined || this.exports.removeAll(instancePlace(key)),
+    ]);
     await this.volumes.remove(volumeAt(volume));
   }
 
