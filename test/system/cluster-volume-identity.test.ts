@@ -68,6 +68,10 @@ test('an evacuation leaves an instance where it is if the name of its dependent 
   ok('config device add owner data disk pool=local source=own path=/data dependent=true');
   ok('cluster evacuate m2 --force');
   expect(ok('list owner -f csv -c nL')).toBe('owner,m2');
+  const input =
+    '{"kind":"instance","name":"owner","state":"running","config":{"user.a":"b"},"devices":{"root":{"type":"disk","path":"/","pool":"local"}}}';
+  expect(cluster.member(1).incus(['apply', '-f', '-'], { ...OURS, input }).stderr).toContain('"m2" is evacuated');
+  expect(ok('config get owner user.a')).toBe('');
   ok('cluster restore m2 --force');
   ok('delete owner');
 }, 120_000);

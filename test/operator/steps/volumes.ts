@@ -1,5 +1,5 @@
 /** Custom volumes. */
-import { countsAsMounted, follow, isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
+import { countsAsMounted, follow, isBroken, isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
 import { BLANK, get, isEmpty, NOTHING, type Place, requireThat, SHARED_POOL, take, type Volume, volumeKey, type World } from '../world.js';
 import { type Choice, onMember, type Step, type StepKind } from './step.js';
 
@@ -17,6 +17,8 @@ export const deleteVolume = (place: Place): Step => ({
     take(world.volumes, volumeKey(place));
     follow(world, 'disks', volumeKey(place), NOTHING);
   },
+  // A disk that reaches nothing may name it from a different member.
+  mayFail: (world) => Object.values(world.instances).some((one) => one.project === place.project && isBroken(one)),
 });
 
 function move(choice: Choice, field: keyof Place, flag = ''): Step {

@@ -1,9 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid } from '@incus/base/fault.js';
+import { conflict, invalid } from '@incus/base/fault.js';
 import { isInstanceTypeName } from '@incus/api/instances/instance.js';
 import { APPLY_KEYS, type ApplyName, type ApplyObject, type ApplyStep } from '@incus/api/server/apply.js';
 import { architectureName, architectureOf } from '@incus/api/values/architecture.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
 import {
   deleteInstance,
@@ -84,6 +85,8 @@ export class InstanceKind implements Kind {
     // Only an instance that is to run is restarted: otherwise the run after an interruption would leave it stopped.
     const restarts = staysUp && (isRebuilt || (wanted.restart && wanted.state === 'running' && later.length > 0));
     if (!isEdited && !isRebuilt && !restarts && runs === willRun) return undefined;
+    if (willRun && !runs && scene.read((view) => findNodeById(view, stored.nodeId))?.state === 'evacuated')
+      throw conflict(`It cannot start, because cluster member ${quote(stored.location)} is evacuated. Restore the member first`);
     if (willRun && !runs) refuseAddressesOfPruned(scene, wanted);
     const isStopped = runs && (!willRun || (restarts && !isRebuilt));
     if (stored.ephemeral && (isStopped || (runs && isRebuilt)))

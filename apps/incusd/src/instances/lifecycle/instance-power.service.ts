@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { notFound } from '@incus/base/fault.js';
 import { unreachable } from '@incus/base/invariant.js';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -43,6 +44,8 @@ export class InstancePowerService {
       const instance = await this.queue.current(given);
       switch (action) {
         case 'start':
+          // A request names its instance, and a rename may have come first.
+          if (caller !== undefined && instance.name !== given.name) throw notFound('Instance not found');
           return this.starts.start(caller, instance, signal, { isStateful: put.stateful });
         case 'stop':
           if (!this.runtime.isRunning(instance.id)) throw alreadyStopped();
