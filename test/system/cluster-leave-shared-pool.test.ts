@@ -18,7 +18,7 @@ afterAll(async () => {
 
 test('a removed member deletes only its own directory of a shared pool', () => {
   const sources = ['m1', 'm2'].flatMap((member) => ['--member-config', `${member}:source=${source}`]);
-  cluster.ok(1, 'storage', 'create', 'shared', 'dir', 'dir.shared=true', ...sources);
+  cluster.member(1).ok(['storage', 'create', 'shared', 'dir', 'dir.shared=true', ...sources], { client: 'ours' });
   cluster.ok(1, 'storage', 'volume', 'create', 'shared', 'v', '--target', 'm1');
   cluster.ok(1, 'cluster', 'remove', 'm2');
   expect(readdirSync(join(source, '.members'))).toEqual(['1']);

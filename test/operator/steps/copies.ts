@@ -49,7 +49,11 @@ export const COPY_STEPS: Record<string, StepKind> = {
           const hasChanged = Object.keys(from.dependents).some((disk) => !(disk in source.dependents));
           // A second disk would still name the dependent volume of the source.
           const isTwice = Object.entries(source.disks).some(([disk, one]) => !(disk in source.dependents) && isDependent(world, one));
-          return hasChanged || isTwice || isBroken(source) || (!isEmpty(source.disks) && source.member !== target);
+          // A block volume has one user, unless it has `security.shared`.
+          const hasBlock = Object.entries(source.disks).some(
+            ([disk, one]) => !(disk in source.dependents) && world.volumes[one]?.type === 'block',
+          );
+          return hasChanged || isTwice || hasBlock || isBroken(source) || (!isEmpty(source.disks) && source.member !== target);
         },
       };
     },
