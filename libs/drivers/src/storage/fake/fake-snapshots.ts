@@ -4,7 +4,7 @@ import type { Snapshots } from '../contract/snapshots.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef } from '../contract/specs.js';
 import { snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import type { FakeSteps } from './fake-steps.js';
-import { COPY, exists, filled, formerOf, listSnapshots } from './fake-trees.js';
+import { COPY, exchange, exists, filled, listSnapshots } from './fake-trees.js';
 
 export class FakeSnapshots implements Snapshots {
   readonly directory = snapshotsPath;
@@ -54,8 +54,6 @@ export class FakeSnapshots implements Snapshots {
 
   async restore(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal): Promise<void> {
     await this.steps.run('restoreSnapshot', signal);
-    const path = volumePath(pool, snapshot);
-    await rename(path, formerOf(path));
-    await cp(snapshotPath(pool, snapshot), path, COPY);
+    await exchange(volumePath(pool, snapshot), snapshotPath(pool, snapshot));
   }
 }

@@ -1,4 +1,4 @@
-import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
 import { fileDisk } from '../../disk/disk-file.js';
@@ -10,6 +10,24 @@ import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
 export const COPY = { recursive: true, preserveTimestamps: true, verbatimSymlinks: true } as const;
 
 export const formerOf = (path: string): string => `${path}.former`;
+
+const stagedOf = (path: string): string => `${path}.staged`;
+
+/** Keeps the former content. As with a real pool, the volume is whole at any time, or is missing until {@link endExchange}. */
+export async function exchange(path: string, source: string): Promise<void> {
+  await cp(source, stagedOf(path), COPY).catch(async (error: unknown) => {
+    await endExchange(path);
+    throw error;
+  });
+  await rename(path, formerOf(path));
+  await rename(stagedOf(path), path);
+}
+
+/** Cleans up after an {@link exchange} that was interrupted. */
+export async function endExchange(path: string): Promise<void> {
+  await rm(stagedOf(path), { recursive: true, force: true });
+  if (!(await exists(path))) await ifPresent(rename(formerOf(path), path));
+}
 
 export const exists = (path: string): Promise<boolean> => ifPresent(stat(path)).then((found) => found !== undefined);
 

@@ -22,7 +22,7 @@ import { isReplicaName } from '../layout/replica-names.js';
 import { fitContent } from '../layout/volume-content.js';
 import { FOLDERS, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import type { FakeSteps } from './fake-steps.js';
-import { COPY, exists, filled, formerOf, listSnapshots, makeVolume } from './fake-trees.js';
+import { COPY, endExchange, exchange, exists, filled, formerOf, listSnapshots, makeVolume } from './fake-trees.js';
 
 export class FakeVolumes implements Volumes {
   private readonly trees = new Map<string, MemoryTree>();
@@ -122,9 +122,7 @@ export class FakeVolumes implements Volumes {
 
   async replace(pool: PoolSpec, volume: VolumeRef, source: CopySource, signal: AbortSignal): Promise<void> {
     await this.steps.run('replaceVolume', signal);
-    const path = volumePath(pool, volume);
-    await rename(path, formerOf(path));
-    await cp(sourcePath(source), path, COPY);
+    await exchange(volumePath(pool, volume), sourcePath(source));
   }
 
   async empty(pool: PoolSpec, volume: VolumeSpec, signal: AbortSignal): Promise<void> {
@@ -139,11 +137,13 @@ export class FakeVolumes implements Volumes {
   }
 
   async finishRestore(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await endExchange(volumePath(pool, volume));
     await rm(formerOf(volumePath(pool, volume)), { recursive: true, force: true });
   }
 
   async undoRestore(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     const path = volumePath(pool, volume);
+    await endExchange(path);
     if (!(await exists(formerOf(path)))) return;
     await rm(path, { recursive: true, force: true });
     await rename(formerOf(path), path);
