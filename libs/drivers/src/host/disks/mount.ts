@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { libc } from '../libc.js';
 import { runOk } from '../programs/process.js';
 
@@ -51,8 +51,9 @@ export function parseMountinfo(text: string): MountEntry[] {
   return entries;
 }
 
+/** The kernel answers from memory, so the five trips of an asynchronous read would cost more than the read. */
 export async function readMounts(): Promise<MountEntry[]> {
-  return parseMountinfo(await readFile('/proc/self/mountinfo', 'latin1'));
+  return parseMountinfo(readFileSync('/proc/self/mountinfo', 'latin1'));
 }
 
 /** Mount points at or below `path`, in the order in which they come off. */
