@@ -90,7 +90,7 @@ test('an export imports although its snapshot names a deleted network and volume
   await must('PUT', 'instances/old/state', { action: 'stop', force: true });
   expect(await restore('old')).toEqual({
     error: '',
-    warning: expect.stringMatching(/"data".*no volume "gone".*\n.*"eth0".*Network not found/),
+    warning: expect.stringMatching(/"data".*no volume "gone".*\. Check device "eth0".*Network not found/),
   });
   expect(await must('POST', 'instances', { name: 'clone', source: { type: 'copy', source: 'old/s' } })).toContain('"eth0"');
   await must('DELETE', 'instances/clone');
