@@ -38,8 +38,8 @@ const ROUNDS_MAX = 3;
  * 1. What is under way is in the database, before anything is done and until everything is: should the daemon end, its
  *    next start goes on; should the cluster's leader fall, its successor is waited for.
  * 2. Nothing is placed on the member from the first moment to the last.
- * 3. What one instance cannot keeps none of the others; then the member is what it was before, and whoever asked is told
- *    of each. What had moved by then stays where it is and is found by the next evacuation or restore.
+ * 3. An instance that fails does not stop the others. The member then returns to its former state, and the caller gets each
+ *    error. Instances that have moved stay where they are, and the next evacuation or restore finds them.
  */
 @Injectable()
 export class Evacuator {

@@ -21,7 +21,7 @@ export class FenceRecovery {
     @Log private readonly log: Log,
   ) {}
 
-  /** Once the fence is lifted nobody takes anything any more, so what is this member's by then is final. */
+  /** After the fence is lifted no other member takes instances, so those still on this member stay here. */
   async lift(fence: FenceRecord): Promise<void> {
     await this.store.transaction(async (tx) => liftFence(tx, fence.nodeId, fence.token));
     // Also when the lease has not run out: a machine that was stopped as a whole does not know how long.
@@ -30,7 +30,7 @@ export class FenceRecovery {
     this.log.warn('this member reconnected to its cluster');
   }
 
-  /** What the fence ended and nobody took runs again. */
+  /** Starts the instances that fencing stopped and that no other member took. */
   startFenced(signal: AbortSignal): void {
     for (const id of this.runtime.takeFenced()) {
       const instance = this.store.readNow((view) => findInstanceById(view, id));

@@ -4,7 +4,7 @@ const MOVED = 'The instance has moved to another member';
 
 /**
  * For a request that finds its instance gone to a different member, and has changed nothing. `http/repeated-requests.ts` sends it again.
- * @param move Settles when the move has ended, which includes the start on the new member.
+ * @param move Resolves when the move has ended, which includes the start on the new member.
  */
 export const instanceMoved = (move: Promise<unknown> = Promise.resolve()): Fault => conflict(MOVED, { instanceMove: move });
 

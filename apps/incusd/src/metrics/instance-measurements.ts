@@ -25,7 +25,7 @@ export class InstanceMeasurements {
     @Log private readonly log: Log,
   ) {}
 
-  /** All running instances in one go, whoever asks. */
+  /** Measures all running instances at once, regardless of the caller. */
   async measure(): Promise<readonly MeasuredInstance[]> {
     const running = this.ownInstances(this.store).filter(({ id }) => this.runtime.isRunning(id));
     const measured: MeasuredInstance[] = [];

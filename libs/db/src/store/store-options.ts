@@ -7,7 +7,7 @@ export interface StoreOptions {
   /** The replica's file. */
   readonly path: string;
   readonly log: ReplicatedLog;
-  /** The log's cluster. A replica of another one is begun anew. */
+  /** The log's cluster. A replica of a different cluster is discarded and created again. */
   readonly cluster?: string;
   readonly nowMs: number;
   readonly patience?: Patience;

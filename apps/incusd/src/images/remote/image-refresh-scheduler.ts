@@ -47,7 +47,7 @@ export class ImageRefreshScheduler {
     await this.updates.stop();
   }
 
-  /** All that are due, now. One that fails keeps nobody else waiting; it is told about in the log. */
+  /** Refreshes all images that are due. A failure is logged, and does not delay the others. */
   async updateAll(hoursRunning: number, signal: AbortSignal): Promise<void> {
     await this.locks.run('all', async () => {
       for (const { project, fingerprint } of await this.store.read((view) => this.due(view, hoursRunning))) {

@@ -1,5 +1,6 @@
 import { Injectable, Inject } from '@nestjs/common';
 import { conflict, Fault, notFound } from '@incus/base/fault.js';
+import { Locks } from '@incus/base/locks.js';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
@@ -83,8 +84,8 @@ export class InstanceRuntime {
   private readonly waiting = new Map<number, (() => void)[]>();
   /** Instances that have moved to a different member. Requests that were waiting for the lock are repeated there. */
   private readonly departed = new Set<number>();
-  /** Resolves when all moves of the instance have ended. */
-  private readonly moves = new Map<number, Promise<unknown>>();
+  /** Held for a whole move, which takes and releases the instance's lock. */
+  private readonly moves = new Locks<number>();
   /** Instances that were stopped by fencing. */
   private readonly fenced = new Set<number>();
   /**
@@ -134,7 +135,7 @@ export class InstanceRuntime {
   exclusive<T>(id: number, activity: Activity, work: () => Promise<T>, { timeoutMs, leavesFiles = false }: LockOptions = {}): Promise<T> {
     const requireSameProject = this.projectGuard(id);
     const locked = async (): Promise<T> => {
-      if (this.departed.has(id)) throw instanceMoved(this.moves.get(id));
+      if (this.departed.has(id)) throw instanceMoved(this.moves.untilFree(id));
       requireSameProject();
       this.activities.set(id, activity);
       try {
@@ -231,17 +232,16 @@ export class InstanceRuntime {
   /** Runs a whole move after the earlier ones, with its steps outside the lock. Requests that find the instance gone wait for its end. */
   async moving(id: number, move: () => Promise<void>): Promise<void> {
     const requireSameProject = this.projectGuard(id);
-    const running = this.moves.get(id)?.then(requireSameProject).then(move) ?? move();
-    const all = Promise.allSettled([running]);
-    this.moves.set(id, all);
-    void all.then(() => this.moves.get(id) === all && this.moves.delete(id));
-    await running;
+    await this.moves.run(id, () => {
+      requireSameProject();
+      return move();
+    });
   }
 
   /** A request that waits must not follow its instance into a project where the caller may have no rights. @returns The check for after the wait */
   private projectGuard(id: number): () => void {
     const projectNow = (): string | undefined => this.store.readNow((view) => findInstanceById(view, id))?.project;
-    const before = this.moves.has(id) ? projectNow() : undefined;
+    const before = this.moves.isHeld(id) ? projectNow() : undefined;
     return () => {
       if (before !== undefined && projectNow() !== before) throw notFound('Instance not found');
     };

@@ -444,7 +444,7 @@ export async function deleteImage(tx: Tx, id: number): Promise<void> {
   await tx.manager.delete(images, { id });
 }
 
-/** Records the use of an image, for the expiry of cached ones. An image deleted meanwhile is no error. */
+/** Records the use of an image, for the expiry of cached ones. A deleted image is ignored. */
 export async function touchImage(tx: Tx, project: string, fingerprint: string, usedAt: string): Promise<void> {
   const image = findImage(tx, project, fingerprint);
   if (image !== undefined) await tx.manager.update(images, { id: image.id }, { last_use_date: usedAt });
