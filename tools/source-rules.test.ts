@@ -50,6 +50,32 @@ test('the daemon reads the time with clock.now() or clock.timestamp(), never wit
   expect(offenders.map(({ path }) => path)).toEqual([]);
 });
 
+/** The functions that delete by age, as their names tell, and read the system time. */
+function deletersBySystemTime(node: ts.Node, source: ts.SourceFile): string[] {
+  const name = ts.isMethodDeclaration(node) || ts.isFunctionDeclaration(node) ? (node.name?.getText(source) ?? '') : '';
+  const found =
+    /^(expire$|(prune|sweep|purge|deleteExpired|removeExpired)([A-Z]|$))/.test(name) && /\bclock\.now/.test(node.getText(source))
+      ? [name]
+      : [];
+  node.forEachChild((child) => void found.push(...deletersBySystemTime(child, source)));
+  return found;
+}
+
+test('only TrustedClock confirms a time, and nothing is pruned by the system time', () => {
+  const sources = ['apps/incusd/src', 'libs/db/src'].flatMap(sourcesIn);
+  expect(sources.filter(({ text }) => text.includes('as ConfirmedMs')).map(({ path }) => path)).toEqual([
+    'apps/incusd/src/member/trusted-clock.ts',
+  ]);
+  const offenders = sources.flatMap(({ path, text }) => {
+    if (/DELETE FROM \w+ WHERE [^'`]*(_at|_date) </.test(text) && !text.includes('ConfirmedMs')) return [path];
+    if (!text.includes('clock.now')) return [];
+    if (/-(sweeper|pruner)\.ts$/.test(path)) return [path];
+    const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest);
+    return deletersBySystemTime(source, source).map((name) => `${path}: ${name}`);
+  });
+  expect(offenders).toEqual([]);
+});
+
 function mostArguments(node: ts.Node): number {
   let most = ts.isConstructorDeclaration(node) ? node.parameters.length : 0;
   node.forEachChild((child) => void (most = Math.max(most, mostArguments(child))));

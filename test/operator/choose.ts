@@ -4,6 +4,7 @@ import type { Action, Command } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { Choice, type Host } from './steps/step.js';
 import { Impossible, type State } from './world.js';
+import { chooseClockJump } from './clock-jumps.js';
 
 export interface Mix {
   /** The kinds of steps that are left out. */
@@ -12,6 +13,8 @@ export interface Mix {
   readonly pairs: number;
   readonly kills: number;
   readonly silences: number;
+  /** The share of actions during which a member has a wrong time. */
+  readonly clockJumps?: number;
 }
 
 const WEIGHTED = Object.entries(STEP_KINDS).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry));
@@ -21,6 +24,9 @@ export function chooseAction(random: Seeded, state: State, host: Host, mix: Mix)
   const first = chooseCommand(choice, mix);
   const second = first.isAlone !== true && random.chance(mix.pairs) ? chooseCommand(choice, mix) : undefined;
   const commands = second === undefined || second.isAlone === true ? [first] : [first, second];
+  const members = Object.keys(state.world.members);
+  if (mix.clockJumps && random.chance(mix.clockJumps) && first.isUndisturbed !== true && members.length >= 3)
+    return { commands: [first], clockJump: chooseClockJump(random, members) };
   const signal = random.chance(mix.kills) ? 'SIGKILL' : random.chance(mix.silences) ? 'SIGSTOP' : undefined;
   // A client waits for its own member without a limit.
   const victims = Object.keys(state.world.members).filter((member) => signal === 'SIGKILL' || commands.every(({ via }) => via !== member));

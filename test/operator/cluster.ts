@@ -53,6 +53,8 @@ export class OperatedCluster {
       'storage create other dir',
       `storage create ${SHARED_POOL} dir dir.shared=true ${sources.join(' ')}`,
       'profile device add default root disk path=/ pool=default',
+      // Far longer than a round, and shorter than a jump of a clock.
+      'profile set default snapshots.expiry=1d',
       'project create team -c features.images=false -c features.profiles=false',
       'image import image.tar.xz --alias tiny',
     ])

@@ -11,6 +11,7 @@ const { values } = parseArgs({
     pairs: { type: 'string', default: '0.1' },
     kills: { type: 'string', default: '0.01' },
     silences: { type: 'string', default: '0.01' },
+    'clock-jumps': { type: 'string', default: '0.003' },
     shrink: { type: 'string', default: '300' },
     without: { type: 'string', multiple: true, default: [] },
     only: { type: 'string', multiple: true, default: [] },
@@ -19,7 +20,7 @@ const { values } = parseArgs({
   },
 });
 
-function numberOf(name: 'steps' | 'pairs' | 'kills' | 'silences' | 'shrink', max: number): number {
+function numberOf(name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'shrink', max: number): number {
   const value = Number(values[name]);
   if (!(value >= 0 && value <= max)) throw new Error(`Invalid --${name} "${values[name]}": use a number from 0 to ${max}`);
   return value;
@@ -38,6 +39,7 @@ const { steps, succeeded, findings } = await new Operator({
   pairs: numberOf('pairs', 1),
   kills: numberOf('kills', 1),
   silences: numberOf('silences', 1),
+  clockJumps: numberOf('clock-jumps', 1),
   without: Object.keys(STEP_KINDS).filter((kind) => !isChosen(kind)),
   isReal: values.real,
   shrinkMs: 1000 * numberOf('shrink', 1e6),

@@ -16,17 +16,25 @@ export interface Disturbance {
   readonly afterMs: number;
 }
 
+export interface ClockJump {
+  readonly member: string;
+  /** Negative: behind. */
+  readonly days: number;
+}
+
 export interface Action {
   /** They run at the same time. */
   readonly commands: readonly Command[];
   readonly disturbance?: Disturbance;
+  readonly clockJump?: ClockJump;
 }
 
-export function linesOf({ commands, disturbance }: Action): string[] {
+export function linesOf({ commands, disturbance, clockJump }: Action): string[] {
   const lines = commands.map(({ via, command, input }, at) => {
     const redirection = typeof input === 'string' ? `<<<$'${input.replaceAll('\n', '\\n')}'` : '';
     return `${via}$ incus ${command} ${redirection} ${at < commands.length - 1 ? '&' : ''}`.replace(/ +/g, ' ').trim();
   });
+  if (clockJump !== undefined) lines.push(`  # the clock of ${clockJump.member} is off by ${clockJump.days} days`);
   return disturbance === undefined
     ? lines
     : [...lines, `  # ${disturbance.signal} to ${disturbance.member} after ${disturbance.afterMs} ms`];

@@ -9,6 +9,7 @@ import { type Attempt, certainArchive, ordersOf, predict, wasDue } from './outco
 import { matches } from './routes.js';
 import type { Action, Command } from './script.js';
 import { emptyArchive, emptyWorld, Impossible, isEmpty, MEMBERS, type State } from './world.js';
+import { duringClockJump } from './clock-jumps.js';
 
 /** A member may finish its clean-up after the reply, and recovers in the background after a restart. */
 const CLEAN_UP_MS = 5_000;
@@ -50,7 +51,7 @@ export class Session {
     // In a shortened script, a member may be missing that was there.
     const involved = [
       ...action.commands.filter(({ joins }) => joins !== true).map(({ via }) => via),
-      action.disturbance?.member ?? MEMBERS[0],
+      action.disturbance?.member ?? action.clockJump?.member ?? MEMBERS[0],
     ];
     if (!involved.every((member) => members.includes(member))) return undefined;
 
@@ -64,7 +65,8 @@ export class Session {
       ],
     });
     try {
-      ran = await this.perform(action, members);
+      const perform = (): Promise<Ran[]> => this.perform(action, members);
+      ran = await (action.clockJump ? duringClockJump(this.cluster, action.clockJump, members, perform) : perform());
     } catch (error) {
       return finding('the cluster does not recover', [messageOf(error)]);
     }

@@ -27,6 +27,9 @@ import { ServerConfigService } from './server/server-config.service.js';
 import { PeerEvents } from './cluster/peers/peer-events.js';
 import { Traffic } from './http/traffic.js';
 import { isPortOpen } from './member/open-port.js';
+import { ClockRecordFile } from './member/clock-record.js';
+import { clocksOf } from './member/member-clocks.js';
+import { TrustedClock } from './member/trusted-clock.js';
 
 /** What is there before the application: the member's files, its identity and the open database. */
 export type Base = Pick<
@@ -61,11 +64,13 @@ export async function createApplication(base: Base): Promise<Application> {
   );
   const router = new MemberRouter(store, thisMember, certificate, identity, failureDetector);
   const peers = new Peers(store, thisMember, router, failureDetector);
+  const file = new ClockRecordFile(join(settings.paths.databases, 'clock.json'));
+  const trustedClock = new TrustedClock({ file, others: clocksOf(peers), log });
   const config: ServerConfig = () => http.nest.get(ServerConfigService).values();
   const logins = new Logins(store, trust, new BrowserLogins(store, trust, peers.gate), log);
   const operations = (): OperationsService => http.nest.get(OperationsService);
   const auditor = new AuditTrail({
-    ...{ store, log, memberName: base.memberName },
+    ...{ store, log, trustedClock, memberName: base.memberName },
     journal: new AuditJournal(join(settings.paths.databases, 'audit.pending')),
     operation: (id) => (operations().has(id) ? operations().get(id) : undefined),
   });
@@ -78,7 +83,7 @@ export async function createApplication(base: Base): Promise<Application> {
   const peerEvents = new PeerEvents(store, events, peers, log);
   const isWorkHere = (id: string): boolean => operations().has(id) && operations().get(id).isWork && !operations().get(id).isFinal;
   const traffic = new Traffic((id) => isWorkHere(id) || peerEvents.isRunning(id));
-  const module = DaemonModule.of({ ...base, events, upgrades, peers, trust, logins, auditor });
+  const module = DaemonModule.of({ ...base, events, upgrades, peers, trustedClock, trust, logins, auditor });
   const http: HttpApp = await createHttpApp({
     ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer, fullDisk, traffic },
     memberName: () => (thisMember.isClustered ? thisMember.name : undefined),

@@ -49,6 +49,7 @@ import { BackupRepositoriesModule } from './backup-repositories/backup-repositor
 import { ApplyModule } from './apply/apply.module.js';
 import { BucketsModule } from './buckets/buckets.module.js';
 import { ChangesModule } from './changes/changes.module.js';
+import { type TrustedClock, TrustedClockOf } from './member/trusted-clock.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -65,6 +66,7 @@ export interface Foundation {
   readonly identity: ShownCertificate;
   readonly thisMember: ThisMember;
   readonly peers: Peers;
+  readonly trustedClock: TrustedClock;
   readonly logs: MemberLogs;
   readonly memberName: MemberName;
   readonly trust: TrustStore;
@@ -89,6 +91,7 @@ export class FoundationModule {
       { provide: MemberIdentity.token, useValue: foundation.identity },
       { provide: ThisMemberOf.token, useValue: foundation.thisMember },
       { provide: PeersOf.token, useValue: foundation.peers },
+      { provide: TrustedClockOf.token, useValue: foundation.trustedClock },
       { provide: MemberLogsOf.token, useValue: foundation.logs },
       { provide: TrustStore.token, useValue: foundation.trust },
       { provide: LoginsOf.token, useValue: foundation.logins },

@@ -101,6 +101,7 @@ import { VOLUME_RECORDS } from './storage/custom-volumes/volume-handlers.js';
 import { InstanceLinks } from './storage/instance-volumes/instance-links.js';
 import { changeParticipants } from './change-participants.js';
 import { Participants } from './changes/participants.js';
+import { type TrustedClock, TrustedClockOf } from './member/trusted-clock.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -149,6 +150,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   return [
     nest.get(LeaseKeeper),
     { start: () => registerUpgrades(nest) },
+    { stop: () => nest.get<TrustedClock>(TrustedClockOf.token).stop() },
     nest.get<AuditTrail>(AuditTrailOf.token),
     { stop: () => nest.get(DaemonMetrics).close() },
     nest.get(EnvironmentService),

@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { AuditEntry } from '@incus/api/access/audit.js';
 import { expiryAfter } from '@incus/api/values/expiry.js';
-import { appendAudit, pruneAudit } from '@incus/db/repositories/access/audit.repository.js';
+import { appendAudit, type AuditRetention, pruneAudit } from '@incus/db/repositories/access/audit.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
@@ -18,6 +18,7 @@ import { port } from '../port.js';
 import { bounded, boundedObjects } from './bounded-entry.js';
 import type { AuditJournal } from './journal.js';
 import { RefusalLimit } from './refusal-limit.js';
+import type { TrustedClock } from '../member/trusted-clock.js';
 
 /** Entries of so long become one transaction: nobody waits for them. */
 const GATHERED_MS = 1000;
@@ -37,6 +38,7 @@ export interface AuditOptions {
   readonly store: Store;
   readonly journal: AuditJournal;
   readonly log: Log;
+  readonly trustedClock: TrustedClock;
   readonly memberName: () => string;
   /** @returns Undefined when this member does not have it. */
   readonly operation: (id: string) => Operation | undefined;
@@ -177,22 +179,23 @@ export class AuditTrail implements Auditor {
 
   /** Removes what is older than `audit.retention`, and records that. */
   private async prune(): Promise<void> {
-    const now = clock.nowMs();
+    const { trustedClock } = this.options;
+    const now = trustedClock.confirmedMs();
     const retention = globalConfigNow(this.options.store).text('audit.retention');
     const keptMs = (expiryAfter(new Date(now), retention)?.getTime() ?? Number.POSITIVE_INFINITY) - now;
-    if (keptMs > now || now - this.prunedAtMs < Math.min(PRUNED_MS, keptMs)) return;
+    if (keptMs > now || Math.abs(now - this.prunedAtMs) < Math.min(PRUNED_MS, keptMs)) return;
     this.prunedAtMs = now;
-    const before = new Date(now - keptMs).toISOString();
-    while ((await this.pruneSome(before)) && !this.storing.isStopped) await turn();
+    const kept = { nowMs: now, keptMs, latestMs: trustedClock.latestMs() };
+    while ((await this.pruneSome(kept)) && !this.storing.isStopped) await turn();
   }
 
   /** @returns Whether it removed any record. */
-  private pruneSome(before: string): Promise<boolean> {
+  private pruneSome(kept: AuditRetention): Promise<boolean> {
     const { store, memberName } = this.options;
     const by = { at: clock.timestamp(), member: memberName(), user: '', protocol: 'cluster', address: '' };
     const key = this.nextKey();
     return store.transaction(async (tx) => {
-      const last = pruneAudit(tx, before, PRUNED_MAX);
+      const last = pruneAudit(tx, kept, PRUNED_MAX);
       if (last === undefined) return false;
       const what = { method: 'PRUNE', path: '/1.0/x-audit', project: '', status: 200, objects: [`${last.id}:${last.hash}`], operation: '' };
       appendAudit(tx, new Map([[key, { ...by, ...what, revision: tx.revision }]]));

@@ -7,6 +7,7 @@ import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/access/
 import { pruneAudit } from '@incus/db/repositories/access/audit.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
+import { confirmed } from '../../../../test/fixtures/confirmed-time.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -100,10 +101,12 @@ test('what a killed daemon had not stored is stored by the next one, once', asyn
 
 test('old records go, but never the newest', async () => {
   const all = await records();
-  const gone = await slice.store.transaction(async (tx) => pruneAudit(tx, all[3]!.entry.at, 1000));
+  const gone = await slice.store.transaction(async (tx) =>
+    pruneAudit(tx, { nowMs: confirmed(Date.parse(all[3]!.entry.at)), keptMs: 0, latestMs: Date.now() }, 1000),
+  );
   expect(gone).toEqual({ id: 3, hash: all[2]!.hash });
   expect((await records())[0]).toEqual(all[3]);
-  await slice.store.transaction(async (tx) => pruneAudit(tx, '9999', 1000));
+  await slice.store.transaction(async (tx) => pruneAudit(tx, { nowMs: confirmed(Date.now() + 1), keptMs: 0, latestMs: Date.now() }, 1000));
   expect(await records()).toEqual([all.at(-1)]);
 });
 

@@ -10,10 +10,9 @@ import {
   listCertificateTokens,
 } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
+import type { ConfirmedMs } from '@incus/base/clock.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
-import { clock } from '../clock.js';
-import { Log } from '../log.js';
-import { Loop } from '../loop.js';
+import type { Loop } from '../loop.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
 import { ServerCertificate } from '../member/certificate.js';
@@ -21,6 +20,7 @@ import { StoreOf } from '../store.port.js';
 import { FORGOTTEN_SECRET, hashSecret, newSecret } from './trust-token.js';
 import { ServerConfigService } from '../server/server-config.service.js';
 import { HttpsListener } from '../server/https-listener.js';
+import { type TrustedClock, TrustedClockOf } from '../member/trusted-clock.js';
 
 /** How often expired tokens are cleared away. They are refused from the moment they expire. */
 const SWEEP_MS = 60_000;
@@ -37,10 +37,7 @@ const SWEEP_MS = 60_000;
 export class CertificateTokens {
   /** Faces of tokens, by key of the token. */
   private readonly operations = new Map<number, Operation>();
-  private readonly sweeps = new Loop(
-    () => this.sweep(),
-    (err) => this.log.error({ err }, 'could not delete expired tokens'),
-  );
+  private readonly sweeps: Loop;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -48,12 +45,14 @@ export class CertificateTokens {
     @Inject(ServerConfigService) private readonly serverConfig: ServerConfigService,
     @Inject(HttpsListener) private readonly https: HttpsListener,
     @ServerCertificate private readonly certificate: ServerCertificate,
-    @Log private readonly log: Log,
-  ) {}
+    @TrustedClockOf private readonly trustedClock: TrustedClock,
+  ) {
+    this.sweeps = trustedClock.sweeps('could not delete expired tokens', (nowMs) => this.sweep(nowMs));
+  }
 
   /** Shows the tokens that outlived the last daemon. */
   async start(): Promise<void> {
-    await this.sweep();
+    await this.sweep(this.trustedClock.confirmedMs());
     for (const token of this.store.readNow(listCertificateTokens)) this.show(undefined, token, FORGOTTEN_SECRET, requestOf(token));
     this.sweeps.every(SWEEP_MS);
   }
@@ -67,7 +66,10 @@ export class CertificateTokens {
     if (this.serverConfig.values().text('core.https_address') === '')
       throw invalid("Can't issue token when server isn't listening on network");
     const secret = newSecret();
-    const expiresAt = expiryAfter(clock.now(), this.serverConfig.values().text('core.remote_token_expiry'))?.toISOString();
+    const expiresAt = expiryAfter(
+      new Date(this.trustedClock.latestMs()),
+      this.serverConfig.values().text('core.remote_token_expiry'),
+    )?.toISOString();
     const { name, description, restricted } = post;
     const token = { secretHash: hashSecret(secret), name, description, restricted, projects: post.projects ?? [], expiresAt };
     const id = await this.store.transaction(async (tx) => insertCertificateToken(tx, token));
@@ -118,8 +120,8 @@ export class CertificateTokens {
     return operation;
   }
 
-  private async sweep(): Promise<void> {
-    const expiredIn = (view: View): CertificateToken[] => listCertificateTokens(view).filter((token) => isExpired(token, clock.nowMs()));
+  private async sweep(nowMs: ConfirmedMs): Promise<void> {
+    const expiredIn = (view: View): CertificateToken[] => listCertificateTokens(view).filter((token) => isExpired(token, nowMs));
     if (this.store.readNow(expiredIn).length === 0) return;
     // The server may join a cluster before the transaction runs: another token has the same key there.
     const expired = await this.store.transaction(async (tx) => {

@@ -1,6 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import { findJoinToken, type JoinToken } from '@incus/db/repositories/cluster/join-tokens.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { isFromFuture } from '@incus/base/clock.js';
 import { hashSecret } from './trust-token.js';
 
 export const NO_SUCH_TOKEN =
@@ -17,7 +18,8 @@ export function requireJoinToken(view: View, shown: { readonly secret: string; r
 
 /** @throws Fault `forbidden` */
 export function checkJoinToken(token: JoinToken | undefined, name: string, nowMs: number): JoinToken {
-  if (token === undefined || token.name !== name || isExpired(token, nowMs)) throw new Fault('forbidden', NO_SUCH_TOKEN);
+  if (token === undefined || token.name !== name || isExpired(token, nowMs) || isFromFuture(Date.parse(token.createdAt), nowMs))
+    throw new Fault('forbidden', NO_SUCH_TOKEN);
   return token;
 }
 

@@ -6,6 +6,7 @@ import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/in
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type LoadedMember, planRebalance, type WeighedInstance } from '@incus/scheduler/rebalance.js';
+import { isFromFuture } from '@incus/base/clock.js';
 import { clock } from '../clock.js';
 import { layoutOf } from '../instances/core/placement-rules.js';
 import { OperationsService } from '../operations/operations.service.js';
@@ -65,7 +66,9 @@ export class Rebalancer {
     if (!instance.canMoveLive || config === undefined || expandedConfig === undefined) return [];
     const lastMoveS = Math.max(Number(config[LAST_MOVE_KEY] ?? '0'), this.failedS.get(instance.id) ?? 0);
     const restsUntil =
-      lastMoveS === 0 ? undefined : expiryAfter(new Date(lastMoveS * 1000), this.values().text('cluster.rebalance.cooldown'));
+      lastMoveS === 0 || isFromFuture(lastMoveS * 1000, clock.nowMs())
+        ? undefined
+        : expiryAfter(new Date(lastMoveS * 1000), this.values().text('cluster.rebalance.cooldown'));
     if (restsUntil !== undefined && restsUntil.getTime() > clock.nowMs()) return [];
     const memoryTotal = members.find(({ name }) => name === instance.location)?.memoryTotal ?? 0;
     const memoryBytes = parseMemoryLimit(expandedConfig['limits.memory'] || '1GiB', memoryTotal) ?? 0;

@@ -5,24 +5,21 @@ import { imageFingerprintsOnMember, type ImageRecord, listImages } from '@incus/
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { clock } from '../clock.js';
+import type { ConfirmedMs } from '@incus/base/clock.js';
 import { Log } from '../log.js';
-import { Loop } from '../loop.js';
+import type { Loop } from '../loop.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
 import { StoreOf } from '../store.port.js';
 import { ImageFileStore } from './image-files.js';
 import { ImageRemoval } from './image-removal.js';
+import { type TrustedClock, TrustedClockOf } from '../member/trusted-clock.js';
 
 const DAY_MS = 24 * 3600 * 1000;
 
 /** Removes leftovers of a crash at the start, and expired cached images daily and after a change of `images.remote_cache_expiry`. */
 @Injectable()
 export class ImageSweeper {
-  private readonly sweeps = new Loop(
-    // One member of a cluster is enough.
-    () => this.store.log.status().role === 'leader' && this.expire(clock.nowMs()),
-    (err) => this.log.error({ err }, 'could not delete expired images'),
-  );
+  private readonly sweeps: Loop;
   private unwatch: (() => void) | undefined;
 
   constructor(
@@ -30,8 +27,15 @@ export class ImageSweeper {
     @Inject(ImageFileStore) private readonly files: ImageFileStore,
     @Inject(ImageRemoval) private readonly removal: ImageRemoval,
     @MemberNameOf private readonly memberName: MemberName,
+    @TrustedClockOf trustedClock: TrustedClock,
     @Log private readonly log: Log,
-  ) {}
+  ) {
+    // One member of a cluster is enough.
+    this.sweeps = trustedClock.sweeps(
+      'could not delete expired images',
+      (nowMs) => store.log.status().role === 'leader' && this.expire(nowMs),
+    );
+  }
 
   /** Call before requests are served: the directory of a running upload looks like a leftover. */
   async start(): Promise<void> {
@@ -61,7 +65,7 @@ export class ImageSweeper {
   }
 
   /** Removes cached images unused for `images.remote_cache_expiry` days, of the project or else of the server; 0 keeps them. */
-  async expire(nowMs: number): Promise<void> {
+  async expire(nowMs: ConfirmedMs): Promise<void> {
     const expired = await this.store.read((view) => expiredImages(view, nowMs));
     for (const { fingerprint, project } of expired) {
       try {
@@ -75,7 +79,7 @@ export class ImageSweeper {
   }
 }
 
-function expiredImages(view: View, nowMs: number): ImageRecord[] {
+function expiredImages(view: View, nowMs: ConfirmedMs): ImageRecord[] {
   const serverDays = new ServerConfigValues(readServerConfig(view)).int('images.remote_cache_expiry');
   return listImages(view, { project: undefined }).filter((image) => {
     if (!image.cached) return false;

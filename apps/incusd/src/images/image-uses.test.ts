@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { ImagesSlice, METADATA, sha256, unified } from '../../../../test/fixtures/images-slice.js';
 import { ImageSource } from './image-source.port.js';
 import { ImageSweeper } from './image-sweeper.js';
+import { confirmed } from '../../../../test/fixtures/confirmed-time.js';
 
 let slice: ImagesSlice;
 let scratch: string;
@@ -121,9 +122,9 @@ describe('sweeper', () => {
     });
     expect(await slice.image(sha256(old))).toMatchObject({ cached: true, last_used_at: '2026-01-01T00:00:00Z' });
     const sweeper = slice.app.nest.get(ImageSweeper);
-    await sweeper.expire(Date.parse('2026-01-10T23:59:59Z'));
+    await sweeper.expire(confirmed(Date.parse('2026-01-10T23:59:59Z')));
     expect(slice.files()).toHaveLength(2);
-    await sweeper.expire(Date.parse('2026-01-11T00:00:00Z'));
+    await sweeper.expire(confirmed(Date.parse('2026-01-11T00:00:00Z')));
     expect(slice.files()).toEqual([sha256(kept)]);
     expect(existsSync(join(slice.dir, 'images', sha256(kept)))).toBe(true);
   });

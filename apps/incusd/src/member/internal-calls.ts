@@ -149,6 +149,8 @@ export const INTERNAL_CALLS = {
   },
   position: { method: 'GET', path: '/internal/cluster/position', reply: json<Position>(), isRepeatable: true },
   health: { method: 'GET', path: '/internal/cluster/health', reply: json<MemberFacts>(), isRepeatable: true },
+  /** The member's system time, in milliseconds since 1970. */
+  clock: { method: 'GET', path: '/internal/cluster/clock', reply: json<number>(), isRepeatable: true },
   supportFiles: { method: 'GET', path: '/internal/cluster/support-files', reply: json<SupportFiles>(), isRepeatable: true },
   ownSettings: { method: 'GET', path: '/internal/cluster/own-settings', reply: json<OwnSettings>(), isRepeatable: true },
   /** For `incusd cluster remove-raft-node`. */

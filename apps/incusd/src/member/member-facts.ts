@@ -60,6 +60,8 @@ export interface WorkloadFacts {
 export interface MemberFacts extends WorkloadFacts {
   /** The member's clock when it received the request and when it answered, in milliseconds since 1970. */
   readonly clock: { readonly receivedMs: number; readonly sentMs: number };
+  /** How far its system time is ahead, or behind if negative, while it distrusts that time. */
+  readonly clockJumpMs?: number | undefined;
   /** `isCurrent`: a quorum has confirmed that the replica misses nothing. The rest is as in `LogStatus`. */
   readonly replica: {
     readonly isCurrent: boolean;

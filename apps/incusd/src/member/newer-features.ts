@@ -214,6 +214,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   acmeOrder: 22,
   awaitRelease: 23,
   claimMember: 22,
+  clock: 24,
   compareDisk: 21,
   cpus: 19,
   glances: 20,

@@ -7,6 +7,7 @@ import { everyRound } from '../member/rounds.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { WarningsService } from '../warnings/warnings.service.js';
+import { clock } from '../clock.js';
 
 const EVERY_MS = 1_000;
 /** More than a full disk has free, so that the pieces of the reserve do not end the warning. */
@@ -50,7 +51,8 @@ export class DiskWatch {
       this.refilling = this.reserve.refill();
       const warning = { kind: 'diskFull', nodeId: this.thisMember.id } as const;
       // The database is asked, because writing or resolving the warning may have failed for lack of space.
-      const isWarned = (this.wasFull ||= this.reserve.isDiskFull) && this.store.readNow((view) => openWarnings(view, warning)).length > 0;
+      const isWarned =
+        (this.wasFull ||= this.reserve.isDiskFull) && this.store.readNow((view) => openWarnings(view, warning, clock.nowMs())).length > 0;
       if (!isWarned && this.reserve.isDiskFull) this.warnings.report({ kind: 'diskFull', message: ADVICE });
       else if (isWarned && this.reserve.freeBytes >= ROOMY_BYTES) this.warnings.resolve(warning);
     } catch (error) {

@@ -65,4 +65,6 @@ export const OWN: readonly string[] = [
   'x_backup_restore_overrides',
   // `x-force` in the query of an instance's deletion: it kills a running instance first.
   'x_force_delete',
+  // `/1.0/x-clock/accept`: a member trusts its system time again after a jump.
+  'x_clock',
 ];

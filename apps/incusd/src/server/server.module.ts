@@ -21,10 +21,11 @@ import { ConfiguredListeners } from './configured-listeners.js';
 import { ServerConfigUpdate } from './server-config-update.service.js';
 import { EnvironmentService } from './environment.service.js';
 import { BucketsModule } from '../buckets/buckets.module.js';
+import { ClockController } from './clock.controller.js';
 
 @Module({
   imports: [BucketsModule, DriversModule, NetworksModule],
-  controllers: [ServerController, InternalController, DoctorController],
+  controllers: [ServerController, InternalController, DoctorController, ClockController],
   providers: [
     DiskWatch,
     DoctorService,

@@ -1,5 +1,4 @@
 import { Global, Module } from '@nestjs/common';
-import { ClockOf, clock } from '../clock.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ExportFiles } from './exports/export-files.js';
 import { ExportRecovery } from './exports/export-recovery.js';
@@ -29,7 +28,7 @@ const shared = [
 @Global()
 @Module({
   imports: [OperationsModule],
-  providers: [...shared, { provide: ClockOf.token, useValue: clock }],
+  providers: shared,
   exports: shared,
 })
 export class StorageCoreModule {}

@@ -12,13 +12,18 @@ import { UsageHistoryService } from './usage-history.service.js';
 import { UsageRecorder } from './usage-recorder.js';
 import { UsageStore, UsageStoreOf } from './usage-store.js';
 import { UsageSweeper } from './usage-sweeper.js';
+import { type TrustedClock, TrustedClockOf } from '../member/trusted-clock.js';
 
 /** `/1.0/x-usage` and `/1.0/x-instance-glances`. */
 @Module({
   imports: [InstancesModule, StorageModule],
   controllers: [UsageHistoryController],
   providers: [
-    { provide: UsageStoreOf.token, inject: [Settings.token], useFactory: ({ paths }: Settings) => new UsageStore(paths.databases) },
+    {
+      provide: UsageStoreOf.token,
+      inject: [Settings.token, TrustedClockOf.token],
+      useFactory: ({ paths }: Settings, clock: TrustedClock) => new UsageStore(paths.databases, () => clock.jumpMs() === 0),
+    },
     InstanceGlances,
     InstanceSampler,
     OwnGlances,

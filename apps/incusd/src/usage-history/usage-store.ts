@@ -26,14 +26,18 @@ export class UsageStore {
   private queue: Promise<unknown> = Promise.resolve();
 
   /** @param databases The directory `database` of the daemon. */
-  constructor(private readonly databases: string) {}
+  constructor(
+    private readonly databases: string,
+    private readonly isClockTrusted: () => boolean = () => true,
+  ) {}
 
   private get directory(): string {
     return join(this.databases, 'usage');
   }
 
-  /** Readers see the sample at once. */
+  /** Readers see the sample at once. One with a distrusted time is dropped: it would overwrite the rows of a different time. */
   add(key: string, sample: Sample): void {
+    if (!this.isClockTrusted()) return;
     const recent = (this.unwritten.get(key) ?? []).filter(({ toMs }) => sample.toMs - toMs < UNWRITTEN_MS_MAX);
     this.unwritten.set(key, [...recent.slice(1 - UNWRITTEN_MAX), sample]);
   }

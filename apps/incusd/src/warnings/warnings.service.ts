@@ -20,11 +20,12 @@ import {
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { clock } from '../clock.js';
-import { Loop } from '../loop.js';
+import type { Loop } from '../loop.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
+import { type TrustedClock, TrustedClockOf } from '../member/trusted-clock.js';
 
 const DAY_MS = 24 * 3600 * 1000;
 
@@ -57,17 +58,19 @@ export interface DebugWarning {
 @Injectable()
 export class WarningsService {
   private readonly startedAt = clock.timestamp();
-  private readonly pruning = new Loop(
-    () => this.prune(),
-    (err) => this.log.error({ err }, 'could not delete old warnings'),
-  );
+  private readonly pruning: Loop;
   private writing: Promise<void> = Promise.resolve();
 
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @TrustedClockOf trustedClock: TrustedClock,
     @Log private readonly log: Log,
-  ) {}
+  ) {
+    this.pruning = trustedClock.sweeps('could not delete old warnings', (nowMs) =>
+      store.transaction(async (tx) => pruneWarnings(tx, nowMs, DAY_MS)),
+    );
+  }
 
   /** After everything else has started and reported. */
   start(): void {
@@ -139,17 +142,13 @@ export class WarningsService {
     const at = clock.timestamp();
     this.write(async () => {
       const what = isPerMember ? { ...given, nodeId: this.thisMember.id } : given;
+      const nowMs = clock.nowMs();
       // Most of the time there is nothing, and nothing to wait for.
-      if (this.store.readNow((view) => openWarnings(view, what)).length === 0) return;
+      if (this.store.readNow((view) => openWarnings(view, what, nowMs)).length === 0) return;
       await this.store.transaction(async (tx) => {
-        for (const uuid of openWarnings(tx, what)) setWarningStatus(tx, uuid, 'resolved', at);
+        for (const uuid of openWarnings(tx, what, nowMs)) setWarningStatus(tx, uuid, 'resolved', at);
       });
     });
-  }
-
-  private prune(): Promise<void> {
-    const before = new Date(clock.nowMs() - DAY_MS).toISOString();
-    return this.store.transaction(async (tx) => pruneWarnings(tx, before));
   }
 
   private write(work: () => Promise<void>): void {

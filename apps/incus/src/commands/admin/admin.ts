@@ -1,4 +1,5 @@
 import { group } from '../../cli/command.js';
+import { acceptClock } from './accept-clock.js';
 import { cluster } from './cluster.js';
 import { doctor } from './doctor.js';
 import { init } from './init.js';
@@ -13,5 +14,5 @@ export const admin = group({
   name: 'admin',
   runnable: false,
   short: 'Manage incus daemon',
-  commands: [cluster, doctor, init, recover, shutdown, sql, supportBundle, updateCertificate, waitready],
+  commands: [acceptClock, cluster, doctor, init, recover, shutdown, sql, supportBundle, updateCertificate, waitready],
 });

@@ -31,6 +31,11 @@ test('a failed job waits for ten minutes, or for its next time', () => {
   expect(isDue(nightly({ failedAt: text(at(3, 2, 58)) }), at(3, 3))).toBe(true);
 });
 
+test('a run or a failure in the future counts for nothing', () => {
+  const plan = nightly({ coveredUntil: text(at(400, 3)), failedAt: text(at(400, 4)) });
+  expect([isDue(plan, at(2, 12)), statusOf(plan, at(2, 12))]).toEqual([true, 'overdue']);
+});
+
 test('a job is overdue after an hour, or after a day while it runs', () => {
   const statuses = (state: Partial<BackupJobState>): string[] =>
     [at(2, 3, 59), at(2, 4), at(3, 3)].map((now) => statusOf(nightly(state), now));

@@ -11,6 +11,7 @@ import {
 import { type BackupRepositoryRecord, listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { pastMs } from '@incus/base/clock.js';
 import { isTimed, lastScheduledMs, nextScheduledMs } from '../../storage/snapshots/snapshot-schedule.js';
 import { isGiven } from '../core/backup-rights.js';
 import { listSubjects, shownName, type Subject } from '../core/subjects.js';
@@ -87,16 +88,16 @@ function problemOf(view: View, { project }: Subject, wanted: string, repositorie
 const seedOf = ({ kind, subject, repository }: JobPlan): number =>
   (subject?.id ?? repository?.id ?? 0) * 5 + ['instance', 'volume', 'server', 'prune', 'verify'].indexOf(kind);
 
-/** The latest scheduled time up to `untilMs` that no run has covered. */
-export function openTimeMs(plan: JobPlan, untilMs: number): number | undefined {
+/** The latest scheduled time, at least `lateMs` ago, that no run has covered. A run in the future has covered nothing. */
+export function openTimeMs(plan: JobPlan, nowMs: number, lateMs = 0): number | undefined {
   if (plan.state === undefined || plan.schedule === '') return undefined;
-  return lastScheduledMs(plan.schedule, seedOf(plan), { afterMs: Date.parse(plan.state.coveredUntil), untilMs });
+  return lastScheduledMs(plan.schedule, seedOf(plan), { afterMs: pastMs(plan.state.coveredUntil, nowMs) ?? 0, untilMs: nowMs - lateMs });
 }
 
 /** Whatever was missed, one run makes up for it. A failed run is repeated after a while, or at the next scheduled time. */
 export function isDue(plan: JobPlan, nowMs: number): boolean {
   const openMs = openTimeMs(plan, nowMs);
-  const failedMs = Date.parse(plan.state?.failedAt ?? '') || 0;
+  const failedMs = pastMs(plan.state?.failedAt, nowMs) ?? 0;
   return openMs !== undefined && (openMs > failedMs || nowMs - failedMs >= RETRY_MS);
 }
 
@@ -104,7 +105,7 @@ export function statusOf(plan: JobPlan, nowMs: number): BackupJob['status'] {
   const { state, problem } = plan;
   if (problem !== '') return 'failed';
   const isRunning = (state?.runnerId ?? null) !== null;
-  if (openTimeMs(plan, nowMs - (isRunning ? 24 : 1) * HOUR_MS) !== undefined) return 'overdue';
+  if (openTimeMs(plan, nowMs, (isRunning ? 24 : 1) * HOUR_MS) !== undefined) return 'overdue';
   if (isRunning) return 'running';
   if ((state?.error ?? '') !== '') return 'failed';
   return (state?.succeededAt ?? null) === null ? 'waiting' : 'succeeded';

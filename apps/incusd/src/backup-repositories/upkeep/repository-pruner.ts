@@ -13,6 +13,8 @@ import { BackupMaker } from '../making/backup-maker.js';
 import { refuseDuringRecovery } from '../server/recovery-pause.js';
 import { listJobPlans } from '../jobs/job-plans.js';
 import { changeIncomplete, findBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { isFromFuture } from '@incus/base/clock.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 /** Removes the backups that `backups.keep` does not keep, and frees their space. Those of objects that are gone stay. */
 @Injectable()
@@ -20,6 +22,7 @@ export class RepositoryPruner {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(BackupMaker) private readonly maker: BackupMaker,
+    @TrustedClockOf private readonly trustedClock: TrustedClock,
   ) {}
 
   async prune({ repository, restic, progress, signal }: WorkOrder): Promise<void> {
@@ -27,6 +30,8 @@ export class RepositoryPruner {
     // The rules would keep a damaged backup in place of a sound one.
     if (repository.damage !== undefined)
       throw conflict(`${restic.shown} is damaged. Run "incus backup verify ${repository.name} --repair" first`);
+    if (this.trustedClock.jumpMs() !== 0)
+      throw conflict('Cannot prune while the clock of this server is distrusted. See "incus cluster health"');
     const run = { signal, onLocked: progress.onLocked };
     progress.say('Removing expired backups');
     const { incomplete = [] } = this.store.readNow((view) => findBackupRepository(view, repository.name)) ?? {};
@@ -37,9 +42,16 @@ export class RepositoryPruner {
       );
     const backups = await knownSnapshots(restic, BACKUP_TAG, signal);
     const latest = new Map(backups.map(({ host, time }) => [host, time]));
+    const nowMs = this.trustedClock.confirmedMs();
+    const future = backups.filter(({ time }) => isFromFuture(Date.parse(time), nowMs));
     for (const [policy, series] of await this.seriesByPolicy(repository)) {
       const [rules, hosts] = [keepRulesOf(policy), series.filter((host) => latest.has(host))];
-      if (rules.length > 0) await applyRules(restic, { hosts, tag: BACKUP_TAG, rules }, run);
+      // Backups from the future would take the places of the real ones, so each gets a place of its own.
+      const extraOf = (host: string): number => future.filter((backup) => backup.host === host).length;
+      for (const extra of rules.length > 0 ? new Set(hosts.map(extraOf)) : []) {
+        const widened = rules.map(({ unit, count }) => ({ unit, count: count + extra }));
+        await applyRules(restic, { hosts: hosts.filter((host) => extraOf(host) === extra), tag: BACKUP_TAG, rules: widened }, run);
+      }
     }
     const drafts = await knownSnapshots(restic, DRAFT_TAG, signal);
     const unfinished = await this.unfinishedSeries(repository.name);

@@ -6,12 +6,12 @@ import { deleteJoinToken, type JoinToken, listJoinTokens, putJoinToken } from '@
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import type { ConfirmedMs } from '@incus/base/clock.js';
 import type { Caller } from '../../access/caller.js';
 import { FORGOTTEN_SECRET, hashSecret, newSecret } from '../../certificates/trust-token.js';
 import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
+import type { Loop } from '../../loop.js';
 import type { Operation } from '../../operations/operation.js';
 import { sharedOperationId } from '../../member/operation-id.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -22,6 +22,7 @@ import { MembersService } from '../members/members.service.js';
 import { openSecret, sealSecret } from './sealed-secret.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { rounds } from '../../member/rounds.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 const SWEEP_MS = 1_000;
 /** A change of `nodes` may make this server a member, which then shows the tokens. */
@@ -38,10 +39,7 @@ export class JoinTokens {
   /** The callers that are issuing tokens here right now, by operation id. */
   private readonly makers = new Map<string, Caller>();
   private unwatch: (() => void) | undefined;
-  private readonly loop = new Loop(
-    () => this.sweep(),
-    (err) => this.log.warn({ err }, 'could not delete expired join tokens'),
-  );
+  private readonly loop: Loop;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -49,8 +47,10 @@ export class JoinTokens {
     @Inject(OperationsService) private readonly operationsService: OperationsService,
     @Inject(MembersService) private readonly members: MembersService,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Log private readonly log: Log,
-  ) {}
+    @TrustedClockOf trustedClock: TrustedClock,
+  ) {
+    this.loop = trustedClock.sweeps('could not delete expired join tokens', (nowMs) => this.sweep(nowMs));
+  }
 
   start(): void {
     this.follow();
@@ -123,9 +123,9 @@ export class JoinTokens {
   }
 
   /** Only the leader deletes expired tokens. They are refused before that, too. */
-  private async sweep(): Promise<void> {
+  private async sweep(nowMs: ConfirmedMs): Promise<void> {
     if (this.operations.size === 0 || this.store.log.status().role !== 'leader') return;
-    const expired = this.store.readNow(listJoinTokens).filter((token) => isExpired(token, clock.nowMs()));
+    const expired = this.store.readNow(listJoinTokens).filter((token) => isExpired(token, nowMs));
     if (expired.length === 0) return;
     await this.store.transaction(async (tx) => {
       for (const token of expired) deleteJoinToken(tx, token);

@@ -143,14 +143,21 @@ function skewOf({ answer }: Member): number | undefined {
   return Math.max(0, sentMs - answer.answeredMs) + Math.min(0, receivedMs - answer.askedMs);
 }
 
+const jumped = (jumpMs: number, member: string): Finding => ({
+  severity: 'critical',
+  message: `The clock has jumped ${duration(Math.abs(jumpMs))} ${jumpMs > 0 ? 'ahead' : 'back'}, and is distrusted: nothing expires by it`,
+  advice: `Correct the clock ${onHost(member)}. If its time is right, as after a long time switched off, run the second command`,
+  commands: ['timedatectl set-ntp true', incus('admin accept-clock', [], { target: member })],
+});
+
 /** Clocks are compared with their median, so that a wrong clock of the member that asks is blamed on that member. */
-export const clocks: Check = ofEachMember((_own, member, { members }) => {
+export const clocks: Check = ofEachMember(({ clockJumpMs = 0 }, member, { members }) => {
   const skews = members.flatMap((one) => skewOf(one) ?? []).sort((a, b) => a - b);
   const [low = 0, high = 0] = [skews[(skews.length - 1) >> 1], skews[skews.length >> 1]];
   const ownMs = skewOf(member) ?? 0;
   // Of two middle clocks nobody knows which is right: both are reported.
   const offMs = ownMs >= high ? ownMs - low : ownMs - high;
-  if (Math.abs(offMs) <= SKEW_MS) return [];
+  if (Math.abs(offMs) <= SKEW_MS) return clockJumpMs === 0 ? [] : [jumped(clockJumpMs, member.name)];
   return [
     {
       severity: Math.abs(offMs) > CRITICAL_SKEW_MS ? 'critical' : 'warning',

@@ -6,6 +6,7 @@ import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { pastMs } from '@incus/base/clock.js';
 import { type JobPlan, listJobPlans, statusOf } from '../../backup-repositories/jobs/job-plans.js';
 
 export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'project' | 'name'> {
@@ -61,7 +62,7 @@ function jobOf(plan: JobPlan, nowMs: number, memberName: MemberName): ScheduledJ
     problem,
     error: state?.error ?? '',
     isOverdue: statusOf(plan, nowMs) === 'overdue',
-    succeededMs: Date.parse(state?.succeededAt ?? '') || undefined,
+    succeededMs: pastMs(state?.succeededAt, nowMs),
   };
 }
 

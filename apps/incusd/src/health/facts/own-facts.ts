@@ -9,6 +9,7 @@ import { measureDisk } from './database-disk.js';
 import { PROBE_MS } from './patience.js';
 import { Probes } from './probes.js';
 import { Workload } from './workload.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 /** Gathers what this member reports about itself. It needs no quorum. */
 @Injectable()
@@ -19,6 +20,7 @@ export class OwnFacts {
     @StoreOf private readonly store: Store,
     @Settings private readonly settings: Settings,
     @Inject(Workload) private readonly workload: Workload,
+    @TrustedClockOf private readonly trustedClock: TrustedClock,
   ) {}
 
   async read(): Promise<MemberFacts> {
@@ -31,6 +33,14 @@ export class OwnFacts {
       service?.inspect().then((state) => ({ ...state, certificates: service.certificates() })),
     ]);
     const { applied, commit, unapplied } = this.store.log.status();
-    return { ...workload, disk, etcd, replica: { isCurrent, applied, commit, unapplied }, clock: { receivedMs, sentMs: clock.nowMs() } };
+    const clockJumpMs = this.trustedClock.jumpMs();
+    return {
+      ...workload,
+      disk,
+      etcd,
+      clockJumpMs,
+      replica: { isCurrent, applied, commit, unapplied },
+      clock: { receivedMs, sentMs: clock.nowMs() },
+    };
   }
 }

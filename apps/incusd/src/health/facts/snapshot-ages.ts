@@ -3,6 +3,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { isFromFuture } from '@incus/base/clock.js';
 import { InstanceSnapshotKind } from '../../instances/snapshots/instance-snapshot-kind.js';
 import type { OverdueSnapshot, WorkloadFacts } from '../../member/member-facts.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -16,7 +17,9 @@ import { overdueSince, type Scheduled } from './overdue.js';
 /** Other requests get their turn in between. */
 const OWNERS_PER_TURN = 20;
 
-interface Owner extends Scheduled, Pick<OverdueSnapshot, 'project' | 'name' | 'pool'> {
+interface Owner extends Omit<Scheduled, 'newestMs'>, Pick<OverdueSnapshot, 'project' | 'name' | 'pool'> {
+  /** Of its snapshots, oldest first. */
+  readonly takenMs: readonly number[];
   readonly isReady: () => boolean;
 }
 
@@ -41,8 +44,9 @@ export class SnapshotAges {
     const active = this.owners(this.store).filter((owner) => owner.isReady());
     const overdue: OverdueSnapshot[] = [];
     for (const [at, owner] of active.entries()) {
-      const { project, name, pool, newestMs } = owner;
-      const dueMs = overdueSince(owner, nowMs);
+      const { project, name, pool, takenMs, sinceMs } = owner;
+      const newestMs = takenMs.findLast((ms) => !isFromFuture(ms, nowMs));
+      const dueMs = overdueSince({ ...owner, newestMs, sinceMs: isFromFuture(sinceMs, nowMs) ? 0 : sinceMs }, nowMs);
       if (dueMs !== undefined) overdue.push({ project, name, pool, dueMs, newestMs });
       if (at % OWNERS_PER_TURN === OWNERS_PER_TURN - 1) await turn();
     }
@@ -59,9 +63,8 @@ export class SnapshotAges {
       const { 'snapshots.schedule': schedule = '', 'snapshots.expiry': expiry = '' } = kind.config(owner);
       if (!isTimed(schedule) || !isAllowed(view, project, 'snapshot')) return [];
       const { since, pool } = describe(owner);
-      const newest = kind.list(view, id).at(-1);
-      const newestMs = newest && Date.parse(newest.createdAt);
-      return [{ id, project, name, pool, schedule, expiry, sinceMs: Date.parse(since), newestMs, isReady: () => kind.isReady(owner) }];
+      const takenMs = kind.list(view, id).map(({ createdAt }) => Date.parse(createdAt));
+      return [{ id, project, name, pool, schedule, expiry, sinceMs: Date.parse(since), takenMs, isReady: () => kind.isReady(owner) }];
     });
   }
 }

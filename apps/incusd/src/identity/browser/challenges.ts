@@ -38,7 +38,7 @@ export class Challenges {
 
   /** @returns False if it was used before. */
   use(tx: Tx, challenge: string, now: Date): boolean {
-    return useChallenge(tx, challenge, new Date(now.getTime() + KEPT_MS).toISOString(), now.toISOString());
+    return useChallenge(tx, challenge, new Date(now.getTime() + KEPT_MS).toISOString());
   }
 
   private macOf(purpose: string, body: Buffer): Buffer {

@@ -50,7 +50,8 @@ export class LoginLinksService {
       const parent = login !== undefined && idOf(login) === idOf(holder) ? login : undefined;
       const isTemporary = expiry !== '' || parent?.isTemporary === true;
       const link = { ...holder, tokenHash: hashOf(token), loginId: parent?.id ?? null, lifetimeMs, isTemporary, expiresAt };
-      insertAuthLoginLink(tx, link, now.toISOString());
+      this.logins.prune(tx);
+      insertAuthLoginLink(tx, link);
       return idOf(holder);
     });
     visitor.audit({ objects: [id] });

@@ -11,6 +11,7 @@ import {
   findAuthLogin,
   insertAuthLogin,
   listAuthLogins,
+  pruneAuthLogins,
 } from '@incus/db/repositories/access/auth-logins.repository.js';
 import { passkeysOf } from '@incus/db/repositories/access/auth-passkeys.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
@@ -23,6 +24,7 @@ import { StoreOf } from '../../store.port.js';
 import { hashOf } from '../tokens/token-holders.js';
 import { endOfHolder, idOf, managedBy } from './holders.js';
 import type { Visitor } from './visitor.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 /** What a link or passkey entitles a browser to. */
 export interface Grant extends Pick<AuthLoginRecord, 'method' | 'passkeyId' | 'parentId' | 'isTemporary'> {
@@ -51,7 +53,13 @@ export class AuthLoginsService {
     @StoreOf private readonly store: Store,
     @TrustStore private readonly trust: TrustStore,
     @PeersOf private readonly peers: Peers,
+    @TrustedClockOf private readonly trustedClock: TrustedClock,
   ) {}
+
+  /** Call it before a login or a link is added. */
+  prune(tx: Tx): void {
+    pruneAuthLogins(tx, this.trustedClock.confirmedMs());
+  }
 
   defaultLifetimeMs(from: Date): number {
     return loginLifetimeMs(globalConfigNow(this.store).text('core.login_expiry'), from);
@@ -65,6 +73,7 @@ export class AuthLoginsService {
       const { holder, endMs, ...grant } = redeem(tx, now);
       const end = new Date(Math.min(endMs, endOfHolder(tx, this.trust, holder)));
       if (end <= now) throw loginFailed(`the certificate of ${quote(idOf(holder))} has expired or was revoked`);
+      this.prune(tx);
       insertAuthLogin(tx, {
         ...{ ...holder, ...grant, uuid, proofHash: hashOf(proof), cookieHash: hashOf(cookie), address, userAgent: visitor.userAgent },
         ...{ createdAt: now.toISOString(), expiresAt: end.toISOString() },

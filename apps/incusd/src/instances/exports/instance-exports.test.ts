@@ -13,6 +13,7 @@ import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-sl
 import { ExportRecovery } from '../../storage/exports/export-recovery.js';
 import { ExportSweeper } from '../../storage/exports/export-sweeper.js';
 import { InstanceExportKind } from './instance-export-kind.js';
+import { confirmed } from '../../../../../test/fixtures/confirmed-time.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -125,7 +126,7 @@ describe('a backup', () => {
   test('is deleted when it expires', async () => {
     await backup({ name: 'old', expires_at: '2001-01-01T00:00:00Z' });
     await backup({ name: 'kept' });
-    await slice.get(ExportSweeper).expire(Date.now());
+    await slice.get(ExportSweeper).expire(confirmed(Date.now()));
     expect([await names(), files()]).toEqual([['kept'], ['kept']]);
   });
 

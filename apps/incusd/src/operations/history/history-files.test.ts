@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { pino } from 'pino';
 import { makeMemoryFolder } from '../../../../../test/fixtures/memory-folder.js';
 import { type FileOptions, HistoryFiles } from './history-files.js';
+import { confirmed } from '../../../../../test/fixtures/confirmed-time.js';
 
 let directory: string;
 let logged: string[];
@@ -15,7 +16,12 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 const open = (options: Partial<FileOptions> = {}): HistoryFiles =>
   new HistoryFiles({
-    ...{ directory, carriedOver: () => [], expiredBeforeMs: () => 0, limits: { fileBytes: 100, totalBytes: 400, files: 6 } },
+    ...{
+      directory,
+      carriedOver: () => [],
+      retention: () => ({ nowMs: confirmed(0), keptMs: 0 }),
+      limits: { fileBytes: 100, totalBytes: 400, files: 6 },
+    },
     log: pino({}, { write: (line) => void logged.push(line) }),
     ...options,
   });
@@ -36,7 +42,7 @@ test('the oldest files go when the size is reached, and carried lines stay', asy
 
 test('many restarts leave a bounded number of files, and expired ones go with the next line', async () => {
   for (let at = 0; at < 10; at++) {
-    const files = open({ expiredBeforeMs: () => 5000 });
+    const files = open({ retention: () => ({ nowMs: confirmed(6000), keptMs: 1000 }) });
     if (at === 9) utimesSync(join(directory, '5.log'), 1, 1);
     files.append(`run ${at}`);
     await files.drain();

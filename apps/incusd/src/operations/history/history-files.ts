@@ -1,6 +1,7 @@
 import { appendFileSync, existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { ConfirmedMs } from '@incus/base/clock.js';
 import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 
@@ -29,8 +30,8 @@ export interface FileOptions {
   readonly log: Log;
   /** Lines that each new file begins with, because they must outlive the old files. */
   readonly carriedOver: () => readonly string[];
-  /** Files that were last written before this time are deleted. */
-  readonly expiredBeforeMs: () => number;
+  /** Files that were last written longer ago than `keptMs` are deleted. */
+  readonly retention: () => { readonly nowMs: ConfirmedMs; readonly keptMs: number };
   readonly limits?: FileLimits;
 }
 
@@ -115,12 +116,12 @@ export class HistoryFiles {
   }
 
   private async prune(): Promise<void> {
-    const expiredBeforeMs = this.options.expiredBeforeMs();
+    const { nowMs, keptMs } = this.options.retention();
     const older = (await this.list()).slice(1);
     let total = this.limits.fileBytes;
     for (const [index, { number, bytes, modifiedMs }] of older.entries()) {
       total += bytes;
-      if (total > this.limits.totalBytes || index + 2 > this.limits.files || modifiedMs < expiredBeforeMs)
+      if (total > this.limits.totalBytes || index + 2 > this.limits.files || modifiedMs < nowMs - keptMs)
         await rm(this.pathOf(number), { force: true });
     }
   }

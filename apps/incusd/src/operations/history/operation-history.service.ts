@@ -20,6 +20,7 @@ import { type HistoryFile, HistoryFiles } from './history-files.js';
 import { type HistoryQuery, latest, positionOf } from './history-query.js';
 import { HistoryView } from './history-view.js';
 import { ScanQueue } from './scan-queue.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 /** For so long after its start, a daemon answers for the operations of the one before as for its own. */
 const AFTER_RESTART_MS = 60_000;
@@ -50,13 +51,17 @@ export class OperationHistory {
     @Inject(OperationsService) operations: OperationsService,
     @StoreOf private readonly store: Store,
     @Settings settings: Settings,
+    @TrustedClockOf trustedClock: TrustedClock,
     @Log private readonly log: Log,
   ) {
     this.files = new HistoryFiles({
       directory: join(settings.paths.databases, 'operations'),
       log,
       carriedOver: () => [...this.running.values()].map(lineOf),
-      expiredBeforeMs: () => Math.min(this.expiredBeforeMs(), clock.nowMs() - RECENT_MS),
+      retention: () => {
+        const nowMs = trustedClock.confirmedMs();
+        return { nowMs, keptMs: Math.max(this.keptMs(nowMs), RECENT_MS) };
+      },
     });
     operations.onBeginOrEnd = (operation) => this.record(operation);
   }
@@ -170,11 +175,15 @@ export class OperationHistory {
   }
 
   private expiredBeforeMs(): number {
-    const now = clock.nowMs();
+    const nowMs = clock.nowMs();
+    return nowMs - this.keptMs(nowMs);
+  }
+
+  private keptMs(nowMs: number): number {
     const retention = globalConfigNow(this.store).text('operations.retention');
-    const keptMs = (expiryAfter(new Date(now), retention)?.getTime() ?? Number.NaN) - now;
+    const keptMs = (expiryAfter(new Date(nowMs), retention)?.getTime() ?? Number.NaN) - nowMs;
     // A retention beyond the range of dates is no number.
-    return Number.isNaN(keptMs) ? 0 : now - keptMs;
+    return Number.isNaN(keptMs) ? nowMs : keptMs;
   }
 }
 

@@ -12,6 +12,7 @@ import {
 } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { isFromFuture } from '@incus/base/clock.js';
 import { lostSeconds } from './failover-message.js';
 
 /** One update may fail or be slow. */
@@ -62,7 +63,8 @@ function describeCopy(view: View, plan: ReplicationPlan, nodeId: number, nowMs: 
   const row = plan.replicas.find((one) => one.nodeId === nodeId);
   const takenAt = completeCopies(plan).find((one) => one.nodeId === nodeId)?.takenAt;
   const ageMs = takenAt === undefined ? undefined : Math.max(0, nowMs - Date.parse(takenAt));
-  const isOverdue = (ageMs ?? 0) > overdueAfterMs(replicationIntervalMs(plan.instance.expandedConfig));
+  const isOverdue =
+    isFromFuture(Date.parse(takenAt ?? ''), nowMs) || (ageMs ?? 0) > overdueAfterMs(replicationIntervalMs(plan.instance.expandedConfig));
   const status: CopyStatus = row?.state === 'diverged' ? 'diverged' : ageMs === undefined ? 'pending' : isOverdue ? 'overdue' : 'current';
   return {
     member: findNodeById(view, nodeId)?.name ?? '',

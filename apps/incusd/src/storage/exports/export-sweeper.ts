@@ -1,16 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { BackupRecord } from '@incus/db/repositories/storage/exports.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { Loop } from '../../loop.js';
+import type { ConfirmedMs } from '@incus/base/clock.js';
+import type { Loop } from '../../loop.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { runScheduled } from '../../operations/scheduled-work.js';
 import { StoreOf } from '../../store.port.js';
 import type { ExportKind } from './export-kind.js';
 import { Exports } from './exports.js';
 import { listExports } from './list-exports.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 const HOUR_MS = 3600 * 1000;
 
@@ -18,10 +18,7 @@ const HOUR_MS = 3600 * 1000;
 @Injectable()
 export class ExportSweeper {
   private kinds: readonly ExportKind[] = [];
-  private readonly sweeps = new Loop(
-    () => this.expire(clock.nowMs()),
-    (err) => this.log.error({ err }, 'could not delete expired backups'),
-  );
+  private readonly sweeps: Loop;
   private readonly stopping = new AbortController();
 
   constructor(
@@ -29,8 +26,10 @@ export class ExportSweeper {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(Exports) private readonly exports: Exports,
     @Inject(OperationsService) private readonly operations: OperationsService,
-    @Log private readonly log: Log,
-  ) {}
+    @TrustedClockOf trustedClock: TrustedClock,
+  ) {
+    this.sweeps = trustedClock.sweeps('could not delete expired backups', (nowMs) => this.expire(nowMs));
+  }
 
   async start(kinds: readonly ExportKind[]): Promise<void> {
     this.kinds = kinds;
@@ -44,7 +43,7 @@ export class ExportSweeper {
   }
 
   /** Deletes expired backups one by one. A failure does not stop the others. */
-  async expire(nowMs: number): Promise<void> {
+  async expire(nowMs: ConfirmedMs): Promise<void> {
     const isExpired = ({ expiresAt }: BackupRecord): boolean => expiresAt !== undefined && Date.parse(expiresAt) <= nowMs;
     const expired = await this.store.read((view) => listExports(view, this.kinds, this.thisMember.id, isExpired));
     await runScheduled(this.operations, {

@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import type { StorageVolumeSnapshot } from '@incus/api/storage/storage-volume.js';
-import type { AbortSignalLike, Clock } from '@incus/base/clock.js';
+import type { AbortSignalLike, Clock, ConfirmedMs } from '@incus/base/clock.js';
 import { pino } from 'pino';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
@@ -12,6 +12,7 @@ import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js'
 import type { SnapshotKind } from './snapshot-kind.js';
 import { SnapshotScheduler } from './snapshot-scheduler.js';
 import { Snapshots } from './snapshots.js';
+import { confirmed } from '../../../../../test/fixtures/confirmed-time.js';
 
 /** A clock that moves only when the test sets it. */
 class HandClock implements Clock {
@@ -22,6 +23,10 @@ class HandClock implements Clock {
 
   nowMs(): number {
     return this.now;
+  }
+
+  confirmedMs(): ConfirmedMs {
+    return confirmed(this.now);
   }
 
   sleep(ms: number, signal?: AbortSignalLike): Promise<void> {
@@ -108,6 +113,14 @@ test('a snapshot of this very minute counts when the daemon has just started', a
   clock.set(now);
   await scheduler.tick(kinds);
   expect(await count('due')).toBe(1);
+});
+
+test('a snapshot from the future does not hold up the schedule', async () => {
+  await create('due', { 'snapshots.schedule': '* * * * *', 'snapshots.schedule.stopped': 'true' });
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/due/snapshots', {}))).toBe('');
+  clock.set(new Date(Date.now() - 86_400_000));
+  await scheduler.tick(kinds);
+  expect(await count('due')).toBe(2);
 });
 
 test('schedules of missed minutes run once', async () => {

@@ -1,7 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { Clock } from '@incus/base/clock.js';
+import { type ConfirmedMs, pastMs } from '@incus/base/clock.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { ClockOf } from '../../clock.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -11,6 +10,7 @@ import { isAllowed } from '../core/restrictions.js';
 import type { SnapshotKind, SnapshotOwner } from './snapshot-kind.js';
 import { isScheduled, minuteOf } from './snapshot-schedule.js';
 import { Snapshots } from './snapshots.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 const MINUTE_MS = 60_000;
 /** At most this many missed minutes are caught up after a suspend or a clock jump. */
@@ -32,7 +32,7 @@ export class SnapshotScheduler {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @ClockOf private readonly clock: Clock,
+    @TrustedClockOf private readonly clock: Pick<TrustedClock, 'nowMs' | 'sleep' | 'confirmedMs'>,
     @ThisMemberOf private readonly thisMember: Pick<ThisMember, 'id'>,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(Snapshots) private readonly snapshots: Snapshots,
@@ -62,12 +62,12 @@ export class SnapshotScheduler {
 
   /** Checks all owners once. Expired snapshots are deleted first, to free space. */
   async tick(kinds: readonly SnapshotKind[]): Promise<void> {
-    for (const kind of kinds) await this.deleteExpired(kind, this.clock.nowMs());
+    for (const kind of kinds) await this.deleteExpired(kind, this.clock.confirmedMs());
     const minutes = this.nextMinutes();
     for (const kind of kinds) await this.takeDue(kind, minutes);
   }
 
-  private async deleteExpired(kind: SnapshotKind, nowMs: number): Promise<void> {
+  private async deleteExpired(kind: SnapshotKind, nowMs: ConfirmedMs): Promise<void> {
     const isExpired = (expiresAt: string): boolean => Date.parse(expiresAt) > 0 && Date.parse(expiresAt) <= nowMs;
     const expired = this.store.readNow((view) =>
       kind
@@ -111,5 +111,6 @@ function isDue(view: View, kind: SnapshotKind, owner: SnapshotOwner, minutes: re
   const schedule = kind.config(owner)['snapshots.schedule'] ?? '';
   if (schedule === '' || !minutes.some((ms) => isScheduled(schedule, minuteOf(new Date(ms)), owner.id))) return false;
   if (!kind.isReady(owner) || !isAllowed(view, owner.project, 'snapshot')) return false;
-  return !kind.list(view, owner.id).some((snapshot) => Date.parse(snapshot.createdAt) >= (minutes[0] ?? 0));
+  const [firstMs = 0, lastMs = 0] = [minutes[0], minutes.at(-1)];
+  return !kind.list(view, owner.id).some(({ createdAt }) => (pastMs(createdAt, lastMs) ?? 0) >= firstMs);
 }

@@ -14,6 +14,7 @@ import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import type { Step } from '../../changes/step.js';
 import type { SnapshotDifference } from './compare-snapshots.js';
+import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 /** A snapshot as a request describes it. */
 export interface RequestedSnapshot {
@@ -44,6 +45,7 @@ export class Snapshots {
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ForeignObjects private readonly foreign: ForeignObjects,
+    @TrustedClockOf private readonly trustedClock: TrustedClock,
   ) {}
 
   /** @param shown What the operation shows besides its description, by the snapshot's name. */
@@ -78,7 +80,8 @@ export class Snapshots {
     const name = post.name === '' ? this.nextName(kind, owner, config['snapshots.pattern'] ?? '', now) : post.name;
     kind.checkName(owner, name);
     const age = (post.isScheduled ? '' : config['snapshots.expiry.manual']) || (config['snapshots.expiry'] ?? '');
-    const expiresAt = post.expiresAt === null ? expiryAfter(now, age)?.toISOString() : expiryOf(post.expiresAt);
+    const from = new Date(this.trustedClock.latestMs());
+    const expiresAt = post.expiresAt === null ? expiryAfter(from, age)?.toISOString() : expiryOf(post.expiresAt);
     return { name, expiresAt, stateful: post.stateful };
   }
 

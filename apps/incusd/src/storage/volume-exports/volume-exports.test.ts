@@ -10,6 +10,7 @@ import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-sl
 import { ExportRecovery } from '../exports/export-recovery.js';
 import { ExportSweeper } from '../exports/export-sweeper.js';
 import { VolumeExportKind } from './volume-export-kind.js';
+import { confirmed } from '../../../../../test/fixtures/confirmed-time.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -117,7 +118,7 @@ describe('a backup', () => {
   test('that has expired is deleted', async () => {
     expect(await backup({ expires_at: '2020-01-01T00:00:00Z' })).toBe('');
     expect(await backup({ name: 'kept' })).toBe('');
-    await slice.get(ExportSweeper).expire(Date.now());
+    await slice.get(ExportSweeper).expire(confirmed(Date.now()));
     expect([await names(), files()]).toEqual([['kept'], ['kept']]);
   });
 

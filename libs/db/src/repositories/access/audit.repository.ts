@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type AuditEntry, type AuditRecord, auditText } from '@incus/api/access/audit.js';
+import { CLOCK_TOLERANCE_MS, type ConfirmedMs } from '@incus/base/clock.js';
 import type { Tx, View } from '../../store/store.js';
 
 interface Row {
@@ -40,17 +41,32 @@ export function appendAudit(tx: Tx, entries: ReadonlyMap<string, AuditEntry>): v
   }
 }
 
+export interface AuditRetention {
+  readonly nowMs: ConfirmedMs;
+  readonly keptMs: number;
+  /** The latest that the present can be. */
+  readonly latestMs: number;
+}
+
 /**
- * Removes the oldest records from before a time, but never the newest of all.
+ * Removes the oldest records whose time is over, but never the newest of all. A record from the future is as old as the next valid one.
  * @returns The last that was removed: the log has to say so.
  */
-export function pruneAudit(tx: Tx, before: string, limit: number): Pick<AuditRecord, 'id' | 'hash'> | undefined {
+export function pruneAudit(
+  tx: Tx,
+  { nowMs, keptMs, latestMs }: AuditRetention,
+  limit: number,
+): Pick<AuditRecord, 'id' | 'hash'> | undefined {
+  const [before, latest] = [new Date(nowMs - keptMs).toISOString(), new Date(latestMs + CLOCK_TOLERANCE_MS).toISOString()];
   const old = tx.all<Pick<Row, 'id' | 'hash'> & { readonly at: string }>(
     'SELECT id, hash, at FROM audit_log WHERE id < (SELECT max(id) FROM audit_log) ORDER BY id LIMIT ?',
     limit,
   );
-  const kept = old.findIndex(({ at }) => at >= before);
-  const last = (kept < 0 ? old : old.slice(0, kept)).at(-1);
+  const kept = old.findIndex(({ at }) => at >= before && at <= latest);
+  const candidates = kept < 0 ? old : old.slice(0, kept);
+  const end = candidates.at(-1);
+  const valid = end && tx.get<{ at: string }>('SELECT at FROM audit_log WHERE id >= ? AND at <= ? ORDER BY id LIMIT 1', end.id, latest);
+  const last = valid !== undefined && valid.at < before ? end : candidates.findLast(({ at }) => at < before);
   if (last === undefined) return undefined;
   tx.run('DELETE FROM audit_log WHERE id <= ?', last.id);
   return { id: last.id, hash: last.hash };

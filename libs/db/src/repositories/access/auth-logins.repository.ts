@@ -1,4 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
+import type { ConfirmedMs } from '@incus/base/clock.js';
 import type { SqlValue } from '../../sqlite/connection.js';
 import type { Tx, View } from '../../store/store.js';
 import { HAS_ITS_CERTIFICATE, type Holder, HOLDER_COLUMNS, holderValues } from './auth-holders.js';
@@ -46,8 +47,15 @@ export const findAuthLogin = (
   value: SqlValue,
 ): AuthLoginRecord | undefined => logins(view, `${SELECT} AND ${column} = ?`, now, value)[0];
 
+/** Deletes the logins, links and used challenges that nobody accepts any more. */
+export function pruneAuthLogins(tx: Tx, nowMs: ConfirmedMs): void {
+  const now = new Date(nowMs).toISOString();
+  tx.run(`DELETE FROM auth_logins WHERE expires_at <= ? OR NOT ${HAS_ITS_CERTIFICATE}`, now);
+  tx.run('DELETE FROM auth_login_links WHERE expires_at <= ?', now);
+  tx.run('DELETE FROM auth_used_challenges WHERE expires_at <= ?', now);
+}
+
 export function insertAuthLogin(tx: Tx, login: Omit<AuthLoginRecord, 'id'>): void {
-  tx.run(`DELETE FROM auth_logins WHERE expires_at <= ? OR NOT ${HAS_ITS_CERTIFICATE}`, login.createdAt);
   tx.run(
     `INSERT INTO auth_logins (id, uuid, kind, holder, certificate_id, method, passkey_id, parent_id, is_temporary, proof_hash, cookie_hash,
       address, user_agent, created_at, expires_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
@@ -96,8 +104,7 @@ export function findAuthLoginLink(view: View, tokenHash: string): AuthLoginLinkR
   return row && { ...row, isTemporary: row.isTemporary === 1 };
 }
 
-export function insertAuthLoginLink(tx: Tx, link: AuthLoginLinkRecord, now: string): void {
-  tx.run('DELETE FROM auth_login_links WHERE expires_at <= ?', now);
+export function insertAuthLoginLink(tx: Tx, link: AuthLoginLinkRecord): void {
   const surplus = `SELECT token_hash AS hash FROM auth_login_links WHERE kind = ? AND holder = ?
     ORDER BY expires_at DESC, token_hash LIMIT -1 OFFSET ?`;
   for (const { hash } of tx.all<{ hash: string }>(surplus, link.kind, link.holder, LINKS_MAX - 1)) deleteAuthLoginLink(tx, hash);

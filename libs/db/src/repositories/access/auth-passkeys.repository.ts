@@ -51,9 +51,8 @@ export const recordAuthPasskeyUse = (tx: Tx, id: number, counter: number, at: st
 export const deleteAuthPasskey = (tx: Tx, id: number): void => void tx.run('DELETE FROM auth_passkeys WHERE id = ?', id);
 
 /** @param keptUntil When no member accepts the challenge any more. @returns False if it was used before. */
-export function useChallenge(tx: Tx, challenge: string, keptUntil: string, now: string): boolean {
+export function useChallenge(tx: Tx, challenge: string, keptUntil: string): boolean {
   if (tx.get('SELECT 1 FROM auth_used_challenges WHERE challenge = ?', challenge) !== undefined) return false;
-  tx.run('DELETE FROM auth_used_challenges WHERE expires_at <= ?', now);
   tx.run('INSERT INTO auth_used_challenges (challenge, expires_at) VALUES (?, ?)', challenge, keptUntil);
   return true;
 }

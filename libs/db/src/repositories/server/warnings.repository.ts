@@ -8,6 +8,7 @@ import {
   type WarningStatus,
   WARNING_TYPES,
 } from '@incus/api/server/warning-types.js';
+import { type ConfirmedMs, isFromFuture } from '@incus/base/clock.js';
 import type { Tx, View } from '../../store/store.js';
 
 /** Numbers of states in the `status` column, from 1. */
@@ -247,7 +248,7 @@ export function membersWarning(view: View, kind: WarningKind): Set<number> {
 }
 
 /** UUIDs of those that are not over yet. */
-export function openWarnings(view: View, wanted: Resolved): string[] {
+export function openWarnings(view: View, wanted: Resolved, nowMs: number): string[] {
   const { nodeId, kind, entity, before } = wanted;
   return view
     .all<{
@@ -266,13 +267,14 @@ export function openWarnings(view: View, wanted: Resolved): string[] {
         (nodeId === undefined || row.node_id === nodeId) &&
         (kind === undefined || row.type_code === WARNING_TYPES[kind].code) &&
         (entity === undefined || (row.entity_type_code === WARNING_ENTITIES[entity.type] && row.entity_id === entity.id)) &&
-        (before === undefined || row.last_seen_date < before),
+        (before === undefined || row.last_seen_date < before || isFromFuture(Date.parse(row.last_seen_date), nowMs)),
     )
     .map((row) => row.uuid);
 }
 
 /** Forgets what has been over since before a time, and what is about things that are gone. */
-export function pruneWarnings(tx: Tx, before: string): void {
+export function pruneWarnings(tx: Tx, nowMs: ConfirmedMs, keptMs: number): void {
+  const before = new Date(nowMs - keptMs).toISOString();
   tx.run('DELETE FROM warnings WHERE status = ? AND updated_date < ?', statusCode('resolved'), before);
   const rows = tx.all<{ uuid: string; type: number; id: number }>(
     'SELECT uuid, entity_type_code AS type, entity_id AS id FROM warnings WHERE entity_id IS NOT NULL AND entity_type_code IS NOT NULL ORDER BY id',

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { isRunning, startDetached } from '../../host/kernel/detached.js';
+import { bootId } from '../../host/kernel/boot.js';
 
 const GUARD_WAIT_MS = 10_000;
 const GUARD_LOOK_MS = 10;
@@ -76,8 +77,6 @@ function readLease(runDir: string): Lease | undefined {
   const [untilNs = '', boot = '', epoch = ''] = text.trim().split(' ');
   return { state: boot === bootId() && process.hrtime.bigint() < BigInt(untilNs) ? 'held' : 'expired', epoch };
 }
-
-const bootId = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
 
 function contentOf(path: string): string | undefined {
   try {

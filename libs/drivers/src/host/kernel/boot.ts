@@ -1,0 +1,4 @@
+import { readFileSync } from 'node:fs';
+
+/** Differs for each boot of the host. */
+export const bootId = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
