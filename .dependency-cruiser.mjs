@@ -24,7 +24,7 @@ const orders = {
     'login objects backups replication instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings changes files web-pages networks storage buckets drivers images
-    instances profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
+    instances host-state profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
     healing health support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
   'apps/incusd/src/apply': 'core kinds',

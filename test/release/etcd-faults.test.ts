@@ -87,7 +87,11 @@ test('over the quota reads work and changes name the remedy, until the alarm is 
     }
   };
   await until(fill, PATIENCE_MS, 'a full etcd');
-  expect(await two.log.service.inspect()).toEqual({ problem: expect.stringContaining('quota'), databaseBytes: expect.any(Number) });
+  expect(await two.log.service.inspect()).toEqual({
+    problem: expect.stringContaining('quota'),
+    databaseBytes: expect.any(Number),
+    quotaBytes: 2_000_000,
+  });
   expect(await one.log.propose(commandOf('first'))).not.toBe('accepted');
   await reports(one, 'etcdctl alarm disarm');
   expect(await one.log.propose(commandOf('second'))).toBe('refused');

@@ -19,7 +19,7 @@ type Contract = Exclude<keyof StorageDriver, 'definition' | 'version' | 'stop' |
 type Method = { [C in Contract]: `${C}.${keyof NonNullable<StorageDriver[C]> & string}` }[Contract];
 
 type BringsNoFiles =
-  | 'volumes.prepareHandover'
+  | `volumes.${'prepareHandover' | 'inventory'}`
   | `pools.${string}`
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`

@@ -16,6 +16,7 @@ import { type AuditTrail, AuditTrailOf } from './audit/audit-trail.js';
 import { GuestApiModule } from './guest-api/guest-api.module.js';
 import { Upgrades, UpgradesOf } from './http/upgrades.js';
 import { HealingModule } from './healing/healing.module.js';
+import { HostStateModule } from './host-state/host-state.module.js';
 import { HealthModule } from './health/health.module.js';
 import { IdentityModule } from './identity/identity.module.js';
 import { type Logins, LoginsOf } from './identity/logins.js';
@@ -132,6 +133,7 @@ export const FEATURES = [
   EvacuationModule,
   ReplicationModule,
   HealingModule,
+  HostStateModule,
   HealthModule,
   SupportModule,
   WarningsModule,

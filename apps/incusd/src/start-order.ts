@@ -22,6 +22,7 @@ import { GuestApiListener } from './guest-api/guest-api-listener.js';
 import { MachineApi } from './guest-api/machine-api.js';
 import type { Handlers } from './http/listeners.js';
 import { Upgrades, UpgradesOf } from './http/upgrades.js';
+import { HostWatch } from './host-state/host-watch.js';
 import { ImageFetcher } from './images/image-fetcher.js';
 import { ImageReplication } from './images/image-replication.js';
 import { ImageSweeper } from './images/image-sweeper.js';
@@ -247,6 +248,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
         overlays.stop();
       },
     },
+    nest.get(HostWatch),
     nest.get(ImageReplication),
     nest.get(ImageRefreshScheduler),
     { start: () => snapshots.start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]), stop: () => snapshots.stop() },

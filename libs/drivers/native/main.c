@@ -33,6 +33,7 @@ static const struct {
 	{ "idmap", command_idmap },
 	{ "init", command_init },
 	{ "intercept", command_intercept },
+	{ "monitor", command_monitor },
 	{ "mount", command_mount },
 	{ "nodes", command_nodes },
 	{ "port", command_port },

@@ -31,6 +31,7 @@ int command_hook(int argc, char **argv);
 int command_idmap(int argc, char **argv);
 int command_init(int argc, char **argv);
 int command_intercept(int argc, char **argv);
+int command_monitor(int argc, char **argv);
 int command_mount(int argc, char **argv);
 int command_nodes(int argc, char **argv);
 int command_port(int argc, char **argv);

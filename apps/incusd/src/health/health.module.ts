@@ -1,8 +1,10 @@
 import { Module } from '@nestjs/common';
 import { ClusterModule } from '../cluster/cluster.module.js';
+import { HostStateModule } from '../host-state/host-state.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
 import { Credentials } from './facts/credentials.js';
+import { HostFactsReader } from './facts/host-facts.js';
 import { InstanceTroubles } from './facts/instance-troubles.js';
 import { MemberSurvey } from './facts/member-survey.js';
 import { OwnFacts } from './facts/own-facts.js';
@@ -13,9 +15,9 @@ import { HealthController } from './health.controller.js';
 import { HealthService } from './health.service.js';
 
 @Module({
-  imports: [ClusterModule, InstancesModule, NetworksModule],
+  imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule],
   controllers: [HealthController],
-  providers: [Credentials, HealthService, InstanceTroubles, MemberSurvey, OwnFacts, PoolUsage, SnapshotAges, Workload],
+  providers: [Credentials, HealthService, HostFactsReader, InstanceTroubles, MemberSurvey, OwnFacts, PoolUsage, SnapshotAges, Workload],
   exports: [Credentials, HealthService, InstanceTroubles, OwnFacts, Workload],
 })
 export class HealthModule {}

@@ -81,6 +81,9 @@ const onEtcd = (etcd: Partial<MemberFacts['etcd']>, problem?: string): ClusterFa
 const etcdCertificate = (untilMs: number): ClusterFacts =>
   onEtcd({ certificates: [{ name: 'etcd/client.crt', path: '/client.crt', fromMs: 0, untilMs }] });
 
+const withDisk = (source: string, isCritical: boolean): ClusterFacts =>
+  onB({ host: { unrepaired: [], disks: [{ source, name: '/dev/x', problem: 'is bad', isCritical }] } });
+
 const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['three healthy members', cluster(), []],
   ['a single server', cluster({ self: '', faultTolerance: 0, members: [member('')] }), []],
@@ -99,6 +102,17 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['a problem with etcd that only a different member has', onEtcd({ problem: 'quota' }), ['critical quorum b']],
   ['a problem with etcd that all members have', onEtcd({ problem: 'quota' }, 'quota'), ['critical quorum']],
   ['an etcd that does not report its alarms', onEtcd({ failure: 'no answer in time' }), ['warning quorum b']],
+  ['an etcd with room', onEtcd({ databaseBytes: 80, quotaBytes: 100 }), []],
+  ['an etcd near its quota', onEtcd({ databaseBytes: 81, quotaBytes: 100 }), ['warning etcd']],
+  ['an etcd at its quota', onEtcd({ databaseBytes: 96, quotaBytes: 100 }), ['critical etcd']],
+  ['a degraded array', withDisk('md', false), ['warning hardware b']],
+  ['a failing disk', withDisk('smart', true), ['critical hardware b']],
+  ['a smartctl that hangs', onB({ host: { unrepaired: [], disks: [], smartFailure: 'timeout' } }), ['warning hardware b']],
+  [
+    'a bridge that could not be repaired',
+    onB({ host: { disks: [], unrepaired: [{ area: 'network', object: 'x', message: 'Gone', status: 'failed', advice: 'why' }] } }),
+    ['critical host b'],
+  ],
   ['a certificate for etcd with 15 days left', etcdCertificate(NOW + 15 * DAY), []],
   ['a certificate for etcd near its end', etcdCertificate(NOW + DAY), ['warning expiry b']],
   ['an unreadable certificate for etcd', etcdCertificate(0), ['critical expiry b']],

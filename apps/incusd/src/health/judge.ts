@@ -2,6 +2,7 @@ import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
 import { backups } from './checks/backups.js';
 import type { Check } from './checks/check.js';
 import { expiry } from './checks/credentials.js';
+import { etcdQuota, hardware, unrepaired } from './checks/host.js';
 import { clocks, members, quorum, replicas, versions } from './checks/members.js';
 import { healthChecks, instances, snapshots, unapplied, warnings } from './checks/objects.js';
 import { placement } from './checks/placement.js';
@@ -18,9 +19,12 @@ const CHECKS: Readonly<Record<string, Check>> = {
   replica: replicas,
   clock: clocks,
   disk: disks,
+  hardware,
+  etcd: etcdQuota,
   pool: pools,
   expiry,
   apply: unapplied,
+  host: unrepaired,
   replication,
   placement,
   instance: instances,

@@ -14,7 +14,7 @@ const PATIENT_HOLDS = 2;
 const OPERATIONS_NOTED_MIN = 64;
 
 /** A POST there may be an upload, or begin an exec, console or migration, whose websockets only this process can serve. */
-const MAY_TAKE_LONG = /^\/1\.0\/(instances|storage-pools|images)/;
+const MAY_TAKE_LONG = /^\/1\.0\/(instances|storage-pools|images|x-verify)/;
 /** Reads that take long. They are never held: the stop has to wait for them. */
 const DOWNLOAD = /\/(export|files|logs|console|debug|x-support-bundle)([/?]|$)/;
 const WAIT = /^\/1\.0\/operations\/([^/]+)\/wait/;

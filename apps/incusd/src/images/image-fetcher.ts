@@ -71,21 +71,29 @@ export class ImageFetcher {
     if (member !== undefined && isWitness(member)) throw witnessHoldsNo(member.name, 'images');
     return this.files.exclusive(fingerprint, async () => {
       const placed = await this.files.locate(fingerprint).catch(() => undefined);
-      if (placed !== undefined) return placed;
-      const names = new Set(this.store.readNow((view) => membersOfImage(view, fingerprint)));
-      const problems: string[] = [];
-      for (const node of this.peers.reachable().filter((one) => names.has(one.name))) {
-        try {
-          await this.files.inBuildFolder((folder) => this.fetch(node, fingerprint, folder));
-          await this.store.transaction(async (tx) => recordImageMember(tx, fingerprint, this.memberName()));
-          this.log.info({ fingerprint, from: node.name }, 'copied an image from another member');
-          return await this.files.locate(fingerprint);
-        } catch (error) {
-          problems.push(`${node.name}: ${messageOf(error)}`);
-        }
-      }
-      throw new Fault('unavailable', 'Image not available on any online member', { fingerprint, problems });
+      return placed ?? this.fromOthers(fingerprint);
     });
+  }
+
+  /** For damaged files. They stay until a good copy has arrived. @throws Fault `unavailable` when nobody can give them. */
+  replace(fingerprint: string): Promise<ImageFiles> {
+    return this.files.exclusive(fingerprint, () => this.fromOthers(fingerprint));
+  }
+
+  private async fromOthers(fingerprint: string): Promise<ImageFiles> {
+    const names = new Set(this.store.readNow((view) => membersOfImage(view, fingerprint)));
+    const problems: string[] = [];
+    for (const node of this.peers.reachable().filter((one) => names.has(one.name))) {
+      try {
+        await this.files.inBuildFolder((folder) => this.fetch(node, fingerprint, folder));
+        await this.store.transaction(async (tx) => recordImageMember(tx, fingerprint, this.memberName()));
+        this.log.info({ fingerprint, from: node.name }, 'copied an image from another member');
+        return await this.files.locate(fingerprint);
+      } catch (error) {
+        problems.push(`${node.name}: ${messageOf(error)}`);
+      }
+    }
+    throw new Fault('unavailable', 'Image not available on any online member', { fingerprint, problems });
   }
 
   private async fetch(node: Parameters<Peers['clientOf']>[0], fingerprint: string, folder: string): Promise<void> {

@@ -349,6 +349,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    LiveUpdate,
     InstanceAutostart,
     DiskViews.token,
     InstanceImportService,

@@ -10,6 +10,7 @@ import type { HostCpu, RunningCpu } from '@incus/drivers/instance/capabilities/c
 import type { Receipt } from '@incus/drivers/storage/contract/handover.js';
 import type { ApplyFailure } from './apply-failures.js';
 import { type Admission, ApplicationSchema, type Examination, type RenewedPlace } from './joining-messages.js';
+import type { Discrepancy } from '@incus/api/server/verification.js';
 import type { MemberFacts } from './member-facts.js';
 
 /** How far a member's log is. */
@@ -151,6 +152,13 @@ export const INTERNAL_CALLS = {
   health: { method: 'GET', path: '/internal/cluster/health', reply: json<MemberFacts>(), isRepeatable: true },
   /** The member's system time, in milliseconds since 1970. */
   clock: { method: 'GET', path: '/internal/cluster/clock', reply: json<number>(), isRepeatable: true },
+  verify: {
+    method: 'POST',
+    path: '/internal/cluster/verify',
+    request: z.object({ repair: z.boolean(), withShared: z.boolean() }),
+    reply: json<readonly Omit<Discrepancy, 'member'>[]>(),
+    isRepeatable: true,
+  },
   supportFiles: { method: 'GET', path: '/internal/cluster/support-files', reply: json<SupportFiles>(), isRepeatable: true },
   ownSettings: { method: 'GET', path: '/internal/cluster/own-settings', reply: json<OwnSettings>(), isRepeatable: true },
   /** For `incusd cluster remove-raft-node`. */

@@ -1,4 +1,6 @@
 /** What a member reports about its own health. Members of different releases exchange this: add fields, and change none. */
+import type { Discrepancy } from '@incus/api/server/verification.js';
+import type { DiskFault } from '@incus/drivers/host/disks/disk-faults.js';
 import type { LogCertificate, LogServiceState } from '@incus/cluster/ports/replicated-log.js';
 import type { ApplyFailure } from './apply-failures.js';
 
@@ -57,6 +59,14 @@ export interface WorkloadFacts {
   readonly snapshots: { readonly scheduled: number; readonly overdue: readonly OverdueSnapshot[] };
 }
 
+export interface HostFacts {
+  /** Firewall rules, networks and NICs that something has removed, and that the daemon could not restore. */
+  readonly unrepaired: readonly Omit<Discrepancy, 'member'>[];
+  readonly disks: readonly DiskFault[];
+  /** Why smartctl, which is installed, could not be asked. */
+  readonly smartFailure?: string | undefined;
+}
+
 export interface MemberFacts extends WorkloadFacts {
   /** The member's clock when it received the request and when it answered, in milliseconds since 1970. */
   readonly clock: { readonly receivedMs: number; readonly sentMs: number };
@@ -71,6 +81,8 @@ export interface MemberFacts extends WorkloadFacts {
   };
   /** Set if etcd keeps the log. */
   readonly etcd?: (LogServiceState & { readonly certificates: readonly LogCertificate[] }) | undefined;
+  /** Absent before schema 24. */
+  readonly host?: HostFacts;
   /** The disk of the database. */
   readonly disk: Probed<DiskFacts>;
 }

@@ -224,4 +224,5 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   prepareHandover: 23,
   supportFiles: 19,
   usage: 20,
+  verify: 24,
 };

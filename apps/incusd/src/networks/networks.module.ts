@@ -162,6 +162,8 @@ export const networkDriversProvider = {
     NicAttachments,
   ],
   exports: [
+    NetworkDriversOf.token,
+    NetworkMaker,
     NetworksHere,
     UplinkWatch,
     BgpSpeaker,

@@ -39,6 +39,8 @@ export const OWN: readonly string[] = [
   'x_usage_history',
   // `/1.0/x-health`: what is wrong with the cluster or server, and how to fix it.
   'x_health',
+  // `/1.0/x-verify`: where the members differ from the database.
+  'x_verify',
   // The keys `healthcheck.*`, `x_health` in the state of an instance, and the events `instance-healthy` and `instance-unhealthy`.
   'x_health_checks',
   // `x_update` of a rebuild, and `/1.0/x-image-updates`.

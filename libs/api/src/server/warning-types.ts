@@ -46,6 +46,7 @@ export const WARNING_TYPES = {
   diskReleased: low(1018, 'A guest gave up a disk'),
   deviceNodesRemoved: low(1020, 'Device nodes were removed from a volume'),
   changeNotApplied: high(1030, 'A saved change is not in effect'),
+  hostRepaired: { code: 1032, text: 'An outside change of the host was repaired', severity: 'moderate' },
   diskFull: high(1031, 'The disk of the database is full'),
   acmeFailed: high(1048, 'No certificate from the ACME CA'),
   openFgaWithoutTags: low(1049, 'The OpenFGA model has no security tags'),

@@ -57,6 +57,8 @@ export interface Etcd {
   compact(revision: number, timeoutMs: number): Promise<void>;
   /** `errors` has the alarms of all servers, such as `memberID:1 alarm:NOSPACE`. */
   status(timeoutMs: number): Promise<{ readonly dbSize: number; readonly errors: readonly string[] }>;
+  /** The size in bytes at which the server refuses writes. Undefined if it does not tell. */
+  quota(timeoutMs: number): Promise<number | undefined>;
   /** Fails all calls that are under way. */
   close(): void;
 }

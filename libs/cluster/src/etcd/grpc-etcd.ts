@@ -6,6 +6,7 @@ import protobuf, { type Method } from 'protobufjs';
 import { joinHostPort, parseHostPort } from '@incus/base/host-port.js';
 import type { Compare, ConnectEtcd, Etcd, EtcdTls, KeyRange, KeyValue, Operation, RangeRequest, WatchEvent } from './etcd-api.js';
 import { ETCD_PROTO } from './etcd-proto.js';
+import { quotaInMetrics } from './etcd-quota.js';
 
 const { root } = protobuf.parse(ETCD_PROTO);
 root.resolveAll();
@@ -60,7 +61,14 @@ const plainError = ({ code, details }: grpc.ServiceError): Error =>
 class GrpcEtcd implements Etcd {
   private readonly calls = new Set<{ cancel(): void }>();
 
-  constructor(private readonly client: grpc.Client) {}
+  /** It changes only with a restart of etcd, which ends this connection. */
+  private quotaBytes: number | undefined;
+
+  constructor(
+    private readonly client: grpc.Client,
+    private readonly endpoint: string,
+    private readonly tls: EtcdTls,
+  ) {}
 
   async range(request: RangeRequest, timeoutMs: number): ReturnType<Etcd['range']> {
     const { header, kvs } = await this.call<Header & { readonly kvs: readonly KeyValue[] }>('KV/Range', request, timeoutMs);
@@ -115,6 +123,10 @@ class GrpcEtcd implements Etcd {
     return this.call('Maintenance/Status', {}, timeoutMs);
   }
 
+  async quota(timeoutMs: number): Promise<number | undefined> {
+    return (this.quotaBytes ??= await quotaInMetrics(this.endpoint, this.tls, timeoutMs));
+  }
+
   close(): void {
     for (const call of this.calls) call.cancel();
     this.client.close();
@@ -144,8 +156,8 @@ export const connectEtcd: ConnectEtcd = (endpoint, tls) => {
   const [scheme, address = ''] = endpoint.split('://');
   const { host, port } = parseHostPort(address);
   const target = `${{ 4: 'ipv4', 6: 'ipv6' }[isIP(host)] ?? 'dns'}:${joinHostPort(host, port)}`;
-  if (scheme === 'http') return new GrpcEtcd(new grpc.Client(target, grpc.credentials.createInsecure(), CHANNEL));
+  if (scheme === 'http') return new GrpcEtcd(new grpc.Client(target, grpc.credentials.createInsecure(), CHANNEL), endpoint, tls);
   // TLS forbids an IP address as server name. The certificate is still checked against the address.
   const name = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'etcd' };
-  return new GrpcEtcd(new grpc.Client(target, credentialsFor(host, tls), { ...CHANNEL, ...name }));
+  return new GrpcEtcd(new grpc.Client(target, credentialsFor(host, tls), { ...CHANNEL, ...name }), endpoint, tls);
 };

@@ -129,6 +129,8 @@ export interface LogServiceState {
   readonly problem: string | undefined;
   /** The size of the service's database, with the data of its other users. */
   readonly databaseBytes?: number | undefined;
+  /** The size at which the service refuses writes. */
+  readonly quotaBytes?: number | undefined;
   /** Why the service could not be asked for its alarms. */
   readonly failure?: string | undefined;
 }

@@ -2,6 +2,7 @@ import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
 import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-balancer.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
+import type { ProcessIdentity } from '../host/kernel/detached.js';
 import type { OvnAcl, OvnLoadBalancer, OvnPeer, OvnTransit, OvnUplink } from './ovn/ovn-network.js';
 
 export interface NetworkSpec {
@@ -119,6 +120,10 @@ export interface NetworkDriver {
    * @returns False if the network is missing. The caller then applies all rules.
    */
   applyAcls?(network: NetworkSpec): Promise<boolean>;
+  /** What the host lacks of a network that was applied, as sentences. {@link converge} repairs it. Firewall rules are not compared. */
+  faults?(network: Pick<NetworkSpec, 'name' | 'config'>): Promise<string[]>;
+  /** The processes that serve the network now. */
+  helpers?(network: Pick<NetworkSpec, 'name'>): ProcessIdentity[];
   /** Removes everything from the host: interface, processes, firewall rules, files. Safe to repeat. */
   remove(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void>;
   /**

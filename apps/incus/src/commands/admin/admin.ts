@@ -8,11 +8,12 @@ import { shutdown } from './shutdown.js';
 import { sql } from './sql.js';
 import { supportBundle } from './support-bundle.js';
 import { updateCertificate } from './update-certificate.js';
+import { verify } from './verify.js';
 import { waitready } from './waitready.js';
 
 export const admin = group({
   name: 'admin',
   runnable: false,
   short: 'Manage incus daemon',
-  commands: [acceptClock, cluster, doctor, init, recover, shutdown, sql, supportBundle, updateCertificate, waitready],
+  commands: [acceptClock, cluster, doctor, init, recover, shutdown, sql, supportBundle, updateCertificate, verify, waitready],
 });

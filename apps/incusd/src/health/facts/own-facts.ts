@@ -6,6 +6,7 @@ import { Settings } from '../../config/settings.js';
 import type { DiskFacts, MemberFacts } from '../../member/member-facts.js';
 import { StoreOf } from '../../store.port.js';
 import { measureDisk } from './database-disk.js';
+import { HostFactsReader } from './host-facts.js';
 import { PROBE_MS } from './patience.js';
 import { Probes } from './probes.js';
 import { Workload } from './workload.js';
@@ -21,15 +22,17 @@ export class OwnFacts {
     @Settings private readonly settings: Settings,
     @Inject(Workload) private readonly workload: Workload,
     @TrustedClockOf private readonly trustedClock: TrustedClock,
+    @Inject(HostFactsReader) private readonly host: HostFactsReader,
   ) {}
 
   async read(): Promise<MemberFacts> {
     const receivedMs = clock.nowMs();
     const { service } = this.store.log;
-    const [isCurrent = false, disk, workload, etcd] = await Promise.all([
+    const [isCurrent = false, disk, workload, host, etcd] = await Promise.all([
       within(this.store.log.readBarrier(), PROBE_MS),
       this.disk.run('database', () => measureDisk(this.settings.paths.databases)),
       this.workload.read(),
+      this.host.read(),
       service?.inspect().then((state) => ({ ...state, certificates: service.certificates() })),
     ]);
     const { applied, commit, unapplied } = this.store.log.status();
@@ -37,6 +40,7 @@ export class OwnFacts {
     return {
       ...workload,
       disk,
+      host,
       etcd,
       clockJumpMs,
       replica: { isCurrent, applied, commit, unapplied },

@@ -43,6 +43,11 @@ export class NetworkApplier {
       .sort((a, b) => stageOf(a) - stageOf(b));
   }
 
+  /** The networks that were applied as the database has them. */
+  running(): NetworkRecord[] {
+    return this.created().filter((network) => this.here.isAs(network) && this.isCreatedHere(network));
+  }
+
   /** The IDs of the networks that could not be applied. */
   get unavailable(): number[] {
     return this.failures.unavailable;

@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -89,6 +90,11 @@ export class NetworksReconciler {
       if (failures.length > 0 || this.applier.unavailable.length > 0) this.retries.after(RETRY_MS);
       return failures;
     });
+  }
+
+  /** Runs `work` with the networks that should be up here as they were applied. No network changes during it. */
+  withRunning(work: (networks: readonly NetworkRecord[]) => Promise<void>): Promise<void> {
+    return this.lock.take(() => work(this.isAtRest ? [] : this.applier.running()));
   }
 
   /** What is not applied now. */

@@ -7,7 +7,7 @@ import {
 } from '@incus/db/repositories/networks/network-address-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { addressSetsIn } from '@incus/drivers/network/firewall/address-set-names.js';
-import { applyAddressSets, hasAddressSet, removeAddressSets, type SetTable } from '@incus/drivers/network/firewall/address-sets.js';
+import { applyAddressSet, hasAddressSet, removeAddressSets, type SetTable } from '@incus/drivers/network/firewall/address-sets.js';
 import type { AclRules } from '@incus/drivers/network/driver.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
@@ -84,7 +84,7 @@ export class AddressSetsHere {
     const addresses = this.addressesOf(set);
     if (addresses === undefined) return;
     const [name, text] = [setKey(set), addresses.join()];
-    if (this.written[table].get(name) !== text && !this.settings.fake) await applyAddressSets(table, [{ name, addresses }]);
+    if (this.written[table].get(name) !== text && !this.settings.fake) await applyAddressSet(table, { name, addresses });
     this.written[table].set(name, text);
     // Other requests are served between two sets, which may be large.
     await setImmediate();

@@ -21,12 +21,16 @@ export class NetworksHere {
   /** Called when a network is noted for the first time. */
   onAdded: () => void = () => undefined;
 
+  /** Called whenever a network was applied, which may have started its helper processes. */
+  onNoted: (network: NetworkRecord) => void = () => undefined;
+
   /** @param rules The rules that were applied with it. Default: unchanged. */
   note(network: NetworkRecord, rules?: NetworkRules): void {
     const isNew = !this.networks.has(network.id);
     this.networks.set(network.id, network);
     if (rules !== undefined) this.rules.set(network.id, rules);
     if (isNew) this.onAdded();
+    this.onNoted(network);
   }
 
   forget(id: number): void {

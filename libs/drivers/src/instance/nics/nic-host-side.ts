@@ -6,7 +6,8 @@ import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import { bringUp } from '../../network/links/host-interfaces.js';
 import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/firewall/nic-filter.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
-import { applySourceFilter, clearSourceFilters } from '../../network/firewall/source-filter.js';
+import { ownRules, type Ruleset } from '../../network/firewall/own-rules.js';
+import { clearSourceFilters, sourceFilter } from '../../network/firewall/source-filter.js';
 import type { NicSpec, SwitchPortSpec } from '../spec/nic.js';
 import { bridgeRoutes, changeBridgeRoutes, claimableRoutes, requireFreeRoutes } from './host-routes.js';
 import { bindPort, bridgeOf, confirmLink, requireSwitchOptions } from './switch-ports.js';
@@ -115,7 +116,7 @@ export class NicHostSide {
     if (nic.virtualFunction !== undefined) await prepareFunction(nic.parent ?? '', nic.virtualFunction, nic.hwaddr);
     if (nic.portAddress !== undefined) await changePortAddress(nic.parent ?? '', nic.portAddress);
     if (nic.routed !== undefined) await prepareUplink(nic.routed);
-    if (nic.kind === 'routed') await applySourceFilter({ ...nic, instanceKey: this.key, sources: sourcesOf(nic) });
+    if (nic.kind === 'routed') await ownRules.write(sourceRules(this.key, nic));
     if (nic.rules !== undefined) await applyNicFilter({ ...nic, ...nic.rules, instanceKey: this.key });
     await this.changeRoutes(undefined, nic);
     await answerFor(proxiedBy(nic));
@@ -164,6 +165,11 @@ export class NicHostSide {
     if (after !== undefined) await bindPort(after);
   }
 
+  /** Call when the NIC's bridge was created again: routes disappear with their interface. */
+  restoreRoutes(nic: NicSpec): Promise<void> {
+    return this.changeRoutes(undefined, nic);
+  }
+
   /** Safe to repeat, also if nothing was set up. */
   async clear(): Promise<void> {
     const traces = await this.traces();
@@ -206,6 +212,8 @@ export class NicHostSide {
 
 /** The source addresses that the host accepts from the instance. */
 const sourcesOf = ({ routed }: NicSpec): string[] => (routed === undefined ? [] : [...routed.addresses.map(single), ...routed.routes]);
+
+export const sourceRules = (instanceKey: string, nic: NicSpec): Ruleset => sourceFilter({ ...nic, instanceKey, sources: sourcesOf(nic) });
 
 /** LXC would only report that it cannot create the interface. @throws Fault `internal` naming the kernel module */
 async function requireIpvlan({ parent = '', mode = 'l3s' }: NicSpec): Promise<void> {

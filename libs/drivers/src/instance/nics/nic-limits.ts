@@ -6,7 +6,8 @@ import { Undo } from '@incus/base/undo.js';
 import { ipBatch } from '../../host/network/ip.js';
 import { applyNft } from '../../host/network/nft.js';
 import { run, runOk } from '../../host/programs/process.js';
-import { NFT_TABLE } from '../../network/firewall/nft-network.js';
+import { chain, NFT_TABLE } from '../../network/firewall/nft-network.js';
+import { ownRules, type Ruleset } from '../../network/firewall/own-rules.js';
 import type { NicLimitValues, NicSpec } from '../spec/nic.js';
 import { unlessMissing } from '../../network/links/link-files.js';
 import { bridgeOf, policingOf } from './switch-ports.js';
@@ -59,21 +60,27 @@ export class NicLimits {
     await this.removePriority(hostName);
     if (priority === undefined) return;
     await writeFile(join(this.runDir, this.key, `netprio.${hostName}`), '');
-    const hook = `type filter hook egress device "${hostName}" priority 0;`;
-    await applyNft(
-      `table netdev ${NFT_TABLE} {\n  chain ${chainOf(this.key, hostName)} {\n    ${hook}\n    meta priority set "0:${priority}"\n  }\n}\n`,
-    );
+    await ownRules.write(priorityRules(this.key, hostName, priority));
   }
 
   private async removePriority(hostName: string): Promise<void> {
     // Some kernels take the chain away with its interface, others keep it.
-    const chain = `netdev ${NFT_TABLE} ${chainOf(this.key, hostName)}`;
-    if ((await run(['nft', 'list', 'chain', ...chain.split(' ')])).exitCode === 0) await applyNft(`delete chain ${chain}\n`);
+    const name = `netdev ${NFT_TABLE} ${chainOf(this.key, hostName)}`;
+    await ownRules.remove([ownerOf(this.key, hostName)], async () => {
+      if ((await run(['nft', 'list', 'chain', ...name.split(' ')])).exitCode === 0) await applyNft(`delete chain ${name}\n`);
+    });
     await rm(join(this.runDir, this.key, `netprio.${hostName}`), { force: true });
   }
 }
 
 const chainOf = (key: string, hostName: string): string => `egress.netprio.${key}.${hostName}`;
+
+const ownerOf = (key: string, hostName: string): string => `limits.priority of "${key}" on "${hostName}"`;
+
+export function priorityRules(key: string, hostName: string, priority: number): Ruleset {
+  const lines = chain(chainOf(key, hostName), `filter hook egress device "${hostName}" priority 0`, [`meta priority set "0:${priority}"`]);
+  return { owner: ownerOf(key, hostName), script: [`table netdev ${NFT_TABLE} {`, ...lines, '}\n'].join('\n') };
+}
 
 /** The queues that the daemon adds, as `tc qdisc show` lists them. */
 const OWN_QUEUES = { root: /^qdisc \S+ 1: root /m, ingress: /^qdisc ingress /m } as const;

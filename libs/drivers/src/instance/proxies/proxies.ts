@@ -5,8 +5,9 @@ import { ifPresent } from '../../host/files/if-present.js';
 import { leaveService } from '../../host/kernel/cgroup.js';
 import { inspectProcess, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
 import { run } from '../../host/programs/process.js';
+import { ownRules } from '../../network/firewall/own-rules.js';
 import type { ProxySpec, RelayedProxy } from '../spec/proxy.js';
-import { addNat, natRuleset, removeNat } from './proxy-nat.js';
+import { addNat, natOwner, natRuleset, removeNat } from './proxy-nat.js';
 
 /** How long a relay may take to exit, in milliseconds. It usually takes about one. */
 const END_WAIT_MS = 10_000;
@@ -41,7 +42,7 @@ export class Proxies {
 
   /** Starts and ends proxies until an instance has the wanted ones. Unchanged proxies keep their connections. */
   async follow(key: string, init: ProcessIdentity, wanted: readonly ProxySpec[]): Promise<void> {
-    const present = await this.present(key);
+    const present = await presentProxies(this.paths.runDir, key);
     const isThere = (proxy: ProxySpec): boolean =>
       present.some(
         (other) => other.kind === proxy.kind && other.device === proxy.device && other.does === this.description(key, init, proxy),
@@ -63,24 +64,7 @@ export class Proxies {
    * Call when the instance has stopped. Its relays exit by themselves; this waits for them, because the next start needs their addresses.
    */
   async end(key: string): Promise<void> {
-    for (const proxy of await this.present(key)) await this.remove(key, proxy);
-  }
-
-  private async present(key: string): Promise<Present[]> {
-    const dir = join(this.paths.runDir, key);
-    const names = (await ifPresent(readdir(dir))) ?? [];
-    const found: Present[] = [];
-    for (const record of names) {
-      const [, kind, name = ''] = /^(proxy|nat)\.(.+)$/.exec(record) ?? [];
-      if (kind === undefined) continue;
-      // A relay removes its record when it ends, which may be now.
-      const text = await ifPresent(readFile(join(dir, record), 'utf8'));
-      if (text === undefined) continue;
-      const device = decodeURIComponent(name);
-      if (kind === 'nat') found.push({ kind: 'nat', device, does: text, process: undefined });
-      else found.push({ kind: 'relay', device, ...relayOf(text) });
-    }
-    return found;
+    for (const proxy of await presentProxies(this.paths.runDir, key)) await this.remove(key, proxy);
   }
 
   private async remove(key: string, proxy: Present): Promise<void> {
@@ -120,6 +104,35 @@ export class Proxies {
   private description(key: string, init: ProcessIdentity, proxy: ProxySpec): string {
     return proxy.kind === 'nat' ? natRuleset(key, proxy) : this.relayArguments(key, init, proxy).join('\0');
   }
+}
+
+/** For an instance that an earlier daemon started. */
+export async function adoptNatRules(runDir: string, key: string): Promise<void> {
+  for (const { kind, device, does } of await presentProxies(runDir, key))
+    if (kind === 'nat') ownRules.adopt({ owner: natOwner(key, device), script: does });
+}
+
+/** @returns The devices whose relay process has ended. {@link Proxies.follow} starts them again. */
+export async function endedRelays(runDir: string, key: string, wanted: readonly ProxySpec[]): Promise<string[]> {
+  const running = (await presentProxies(runDir, key)).filter(({ process }) => process !== undefined).map(({ device }) => device);
+  return wanted.filter(({ kind, device }) => kind === 'relay' && !running.includes(device)).map(({ device }) => device);
+}
+
+async function presentProxies(runDir: string, key: string): Promise<Present[]> {
+  const dir = join(runDir, key);
+  const names = (await ifPresent(readdir(dir))) ?? [];
+  const found: Present[] = [];
+  for (const record of names) {
+    const [, kind, name = ''] = /^(proxy|nat)\.(.+)$/.exec(record) ?? [];
+    if (kind === undefined) continue;
+    // A relay removes its record when it ends, which may be now.
+    const text = await ifPresent(readFile(join(dir, record), 'utf8'));
+    if (text === undefined) continue;
+    const device = decodeURIComponent(name);
+    if (kind === 'nat') found.push({ kind: 'nat', device, does: text, process: undefined });
+    else found.push({ kind: 'relay', device, ...relayOf(text) });
+  }
+  return found;
 }
 
 /** Device names may have slashes. */

@@ -3,10 +3,10 @@ import { invalid } from '@incus/base/fault.js';
 import { joinHostPort } from '@incus/base/host-port.js';
 import { type PortRange, portRangeText } from '@incus/api/values/port-range.js';
 import { ipBatch } from '../../host/network/ip.js';
-import { applyNft } from '../../host/network/nft.js';
 import { readSysctl } from '../../host/network/sysctl.js';
 import { parseIp } from '../../network/addresses/ip-address.js';
 import { chain, dropChains, NFT_TABLE } from '../../network/firewall/nft-network.js';
+import { ownRules } from '../../network/firewall/own-rules.js';
 import type { NatProxy } from '../spec/proxy.js';
 import { canonicalValue } from '../../network/addresses/canonical-values.js';
 
@@ -70,15 +70,17 @@ export function natRuleset(key: string, given: NatProxy): string {
   ].join('\n');
 }
 
+export const natOwner = (key: string, device: string): string => `proxy "${device}" of "${key}"`;
+
 export async function addNat(key: string, proxy: NatProxy): Promise<void> {
   // Where bridged packets pass the firewall, neighbours reach the proxy only if the bridge sends them back where they came from.
   const isFiltered = (await readSysctl(`net/bridge/bridge-nf-call-${proxy.family === 4 ? 'iptables' : 'ip6tables'}`)) === '1';
   const isBridged = proxy.hostName !== '' && existsSync(`/sys/class/net/${proxy.hostName}/brport`);
   if (isFiltered && isBridged) await ipBatch([`link set ${proxy.hostName} type bridge_slave hairpin on`]);
-  await applyNft(natRuleset(key, proxy));
+  await ownRules.write({ owner: natOwner(key, proxy.device), script: natRuleset(key, proxy) });
 }
 
 /** Does nothing if there are no rules. */
 export async function removeNat(key: string, device: string): Promise<void> {
-  await applyNft(`${dropChains('inet', chainNames(key, device)).join('\n')}\n`);
+  await ownRules.remove([natOwner(key, device)], `${dropChains('inet', chainNames(key, device)).join('\n')}\n`);
 }

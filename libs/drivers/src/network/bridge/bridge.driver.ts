@@ -9,11 +9,12 @@ import { bridgeNetworkNameError } from '@incus/api/values/names.js';
 import { enableForwarding4, enableForwarding6, ignoreRouters } from '../../host/network/forwarding.js';
 import { addLinks } from '../../host/network/added-links.js';
 import { ipBatch } from '../../host/network/ip.js';
-import { applyNft } from '../../host/network/nft.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import { withAddresses, withSubnets } from '../addresses/automatic-subnets.js';
 import { pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
 import { bridgeBatch, type ObservedPort, tunnelBatch, wantedParts } from './bridge-links.js';
+import { bridgeFaults } from './bridge-faults.js';
 import type { HostBridge } from './host-bridge.js';
 import { LinuxBridge } from './linux-bridge.js';
 import { hasOvsBridge, OvsBridge } from './ovs-bridge.js';
@@ -34,6 +35,7 @@ import { interfaceState } from '../links/interface-state.js';
 import { listLeases } from './leases.js';
 import { exists, unlessMissing } from '../links/link-files.js';
 import { networkClearRuleset, rulesetOf } from '../firewall/nft-network.js';
+import { ownRules } from '../firewall/own-rules.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -115,9 +117,22 @@ export class BridgeDriver implements NetworkDriver {
 
   applyRules(network: NetworkSpec): Promise<void> {
     return this.alone(network.name, async () => {
-      await applyNft(rulesetOf(network));
+      await writeRules(network);
       await this.letBack(network, bridgeSettings(network.name, network.config));
     });
+  }
+
+  faults({ name, config }: Pick<NetworkSpec, 'name' | 'config'>): Promise<string[]> {
+    return this.alone(name, async () => {
+      const settings = bridgeSettings(name, config);
+      const isDead = usesDnsmasq(settings) && this.helpers({ name }).length === 0;
+      return [...(await bridgeFaults(this.bridge(name, settings.isOpenVSwitch), settings)), ...(isDead ? ['dnsmasq is not running'] : [])];
+    });
+  }
+
+  helpers({ name }: Pick<NetworkSpec, 'name'>): ProcessIdentity[] {
+    const running = this.dnsmasq(name).find();
+    return running === undefined ? [] : [running];
   }
 
   remove({ name }: Pick<NetworkSpec, 'id' | 'name'>): Promise<void> {
@@ -220,7 +235,7 @@ export class BridgeDriver implements NetworkDriver {
     await ownership.record(hwaddr, wanted, former ?? wanted);
     const tunnels = tunnelBatch(name, settings, observed?.ports ?? [], await defaultDevice(settings.tunnels));
     const links = bridgeBatch(name, settings, hwaddr, observed?.bridge);
-    await Promise.all([ipBatch(links), applyNft(rulesetOf(network)), this.enableForwarding(settings)]);
+    await Promise.all([ipBatch(links), writeRules(network), this.enableForwarding(settings)]);
     await addLinks(tunnels);
     if (settings.isOpenVSwitch) await attachTunnels(bridge, settings, observed?.ports ?? []);
     await ownership.record(hwaddr, wanted);
@@ -319,7 +334,11 @@ export class BridgeDriver implements NetworkDriver {
     if (!(await exists(this.directory(name)))) return;
     const bridge = this.bridge(name, await hasOvsBridge(this.directory(name)));
     // The kernel takes tens of milliseconds to delete an interface, so the other steps run in parallel.
-    const outcomes = await Promise.allSettled([bridge.remove(), this.dnsmasq(name).stop(), applyNft(networkClearRuleset(name))]);
+    const outcomes = await Promise.allSettled([
+      bridge.remove(),
+      this.dnsmasq(name).stop(),
+      ownRules.remove([ownerOf(name)], networkClearRuleset(name)),
+    ]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
@@ -403,6 +422,10 @@ async function attachTunnels(bridge: HostBridge, { tunnels }: BridgeSettings, fo
   for (const { name } of former) if (!(await exists(`/sys/class/net/${name}`))) await bridge.detach(name);
   for (const { name } of tunnels) await bridge.attach(name);
 }
+
+const ownerOf = (name: string): string => `network "${name}"`;
+
+const writeRules = (network: NetworkSpec): Promise<void> => ownRules.write({ owner: ownerOf(network.name), script: rulesetOf(network) });
 
 const alreadyExists = (name: string): Fault => new Fault('internal', `Network interface ${JSON.stringify(name)} already exists`);
 

@@ -159,7 +159,8 @@ export class DnsmasqProcess {
     throw new Fault('internal', `Unable to kill dnsmasq (process ${identity.pid})`);
   }
 
-  private find(): (ProcessIdentity & { readonly argv: readonly string[] }) | undefined {
+  /** Undefined if it does not run. */
+  find(): (ProcessIdentity & { readonly argv: readonly string[] }) | undefined {
     const text = readText(this.paths.pid);
     const recorded = parsePidFile(text ?? '');
     if (recorded !== undefined) {

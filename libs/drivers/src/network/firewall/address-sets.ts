@@ -1,7 +1,7 @@
-import { applyNft } from '../../host/network/nft.js';
 import { run } from '../../host/programs/process.js';
 import { addressSetName } from './address-set-names.js';
 import { NFT_TABLE } from './nft-network.js';
+import { ownRules } from './own-rules.js';
 
 /** Addresses that rules name as `$name`. */
 export interface AddressSet {
@@ -30,7 +30,10 @@ export function addressSetsRuleset(table: SetTable, sets: readonly AddressSet[])
   return `${[`add table ${at}`, ...lines].join('\n')}\n`;
 }
 
-export const applyAddressSets = (table: SetTable, sets: readonly AddressSet[]): Promise<void> => applyNft(addressSetsRuleset(table, sets));
+const ownerOf = (table: SetTable, name: string): string => `address set "${name}" of ${table === 'inet' ? 'networks' : 'NICs'}`;
+
+export const applyAddressSet = (table: SetTable, set: AddressSet): Promise<void> =>
+  ownRules.write({ owner: ownerOf(table, set.name), script: addressSetsRuleset(table, [set]) });
 
 /** Whether the firewall has a set. A reload of the host's firewall removes all of them. */
 export async function hasAddressSet(table: SetTable, name: string): Promise<boolean> {
@@ -40,7 +43,8 @@ export async function hasAddressSet(table: SetTable, name: string): Promise<bool
 
 /** Deletes sets. No rule may name them any more. */
 export const removeAddressSets = (table: SetTable, names: readonly string[]): Promise<void> =>
-  applyNft(
+  ownRules.remove(
+    names.map((name) => ownerOf(table, name)),
     names
       .flatMap((name) => ([4, 6] as const).map((family) => `delete set ${table} ${NFT_TABLE} ${addressSetName(name, family)}\n`))
       .join(''),

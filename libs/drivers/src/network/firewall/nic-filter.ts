@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
-import { applyNft } from '../../host/network/nft.js';
 import { type AclDirection, aclLines, type AclPolicy, type AclRule } from './acl-rules.js';
 import { formatCidr, formatIp, MAC, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
 import { chain, dropChains, NFT_TABLE } from './nft-network.js';
+import { ownRules } from './own-rules.js';
 
 /** What a bridged NIC may send, and what may reach it. */
 export interface NicRules {
@@ -187,10 +187,12 @@ const clearLines = (name: string): string[] =>
 export const nicFilterClearRuleset = (nic: Pick<NicFilter, 'instanceKey' | 'device'>): string =>
   `${clearLines(filterLabel(nic)).join('\n')}\n`;
 
+const ownerOf = ({ instanceKey, device }: Pick<NicFilter, 'instanceKey' | 'device'>): string => `NIC "${device}" of "${instanceKey}"`;
+
 /** @throws Fault. If the NIC has ACLs, the message names the kernel features that they need. */
 export async function applyNicFilter(filter: NicFilter): Promise<void> {
   try {
-    await applyNft(nicFilterRuleset(filter));
+    await ownRules.write({ owner: ownerOf(filter), script: nicFilterRuleset(filter) });
   } catch (error) {
     if (filter.acl === undefined) throw error;
     const needs = 'security.acls on a NIC needs a kernel with connection tracking and reject for bridges';
@@ -200,5 +202,5 @@ export async function applyNicFilter(filter: NicFilter): Promise<void> {
 
 /** Safe when there is no filter. */
 export async function clearNicFilters(nics: readonly Pick<NicFilter, 'instanceKey' | 'device'>[]): Promise<void> {
-  if (nics.length > 0) await applyNft(nics.map(nicFilterClearRuleset).join(''));
+  if (nics.length > 0) await ownRules.remove(nics.map(ownerOf), nics.map(nicFilterClearRuleset).join(''));
 }

@@ -1,6 +1,6 @@
-import { applyNft } from '../../host/network/nft.js';
 import { filterLabel, type NicFilter } from './nic-filter.js';
 import { chain, dropChains, NFT_TABLE } from './nft-network.js';
+import { ownRules, type Ruleset } from './own-rules.js';
 
 export interface SourceFilter extends Pick<NicFilter, 'instanceKey' | 'device' | 'hostName'> {
   /** Networks that the instance may send from, in CIDR form. */
@@ -22,9 +22,11 @@ export function sourceFilterRuleset({ hostName, sources, ...nic }: SourceFilter)
   return `${[...dropChains('inet', [chainOf(nic)]), `table inet ${NFT_TABLE} {`, ...lines, '}'].join('\n')}\n`;
 }
 
-export const applySourceFilter = (filter: SourceFilter): Promise<void> => applyNft(sourceFilterRuleset(filter));
+const ownerOf = (nic: Pick<NicFilter, 'instanceKey' | 'device'>): string => `routed NIC "${nic.device}" of "${nic.instanceKey}"`;
+
+export const sourceFilter = (filter: SourceFilter): Ruleset => ({ owner: ownerOf(filter), script: sourceFilterRuleset(filter) });
 
 /** Safe when there is no filter. */
 export async function clearSourceFilters(nics: readonly Pick<NicFilter, 'instanceKey' | 'device'>[]): Promise<void> {
-  if (nics.length > 0) await applyNft(`${dropChains('inet', nics.map(chainOf)).join('\n')}\n`);
+  if (nics.length > 0) await ownRules.remove(nics.map(ownerOf), `${dropChains('inet', nics.map(chainOf)).join('\n')}\n`);
 }

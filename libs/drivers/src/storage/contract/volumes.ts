@@ -22,6 +22,8 @@ export interface Volumes {
   exists(pool: PoolSpec, volume: VolumeRef): Promise<boolean>;
   /** Every volume in the pool, whether or not the database knows it. Unpacked images and replica trees are not listed. */
   list(pool: PoolSpec): Promise<VolumeRef[]>;
+  /** Where {@link list} takes the volumes that the database does not know: the volumes of all members, without taking any. */
+  inventory?(pool: PoolSpec): Promise<VolumeRef[]>;
 
   /**
    * Makes the volume's directory and disk usable on this member. Call it before each use: it is cheap for an active volume, and calls

@@ -112,6 +112,10 @@ export class SharedTrees extends TreesWithDisks {
     }
   }
 
+  async inventory(): Promise<VolumeRef[]> {
+    return (await readGroup(this.pool)).volumes.map(({ volume }) => volume);
+  }
+
   override async activate(path: string): Promise<void> {
     const volume = volumeAt(this.pool, path);
     if (volume === undefined) return;

@@ -135,6 +135,10 @@ export class RbdTrees extends TreesWithDisks {
     );
   }
 
+  async inventory(): Promise<VolumeRef[]> {
+    return this.candidates(await this.images());
+  }
+
   /** See `Trees.findImage`. */
   async findImage(path: string): Promise<boolean> {
     const images = await this.images();

@@ -67,6 +67,10 @@ export class TreeVolumes implements Volumes {
     return (await listVolumes(pool)).filter(({ diskName }) => !isReplicaName(diskName));
   }
 
+  async inventory(pool: PoolSpec): Promise<VolumeRef[]> {
+    return (await this.parts.pools.trees(pool)).inventory?.() ?? this.list(pool);
+  }
+
   async activate(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await (await this.parts.pools.trees(pool)).activate?.(volumePath(pool, volume));
   }

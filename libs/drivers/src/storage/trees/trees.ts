@@ -85,6 +85,8 @@ export interface Trees {
   mark?(path: string, order: DiskMark): Promise<MarkedDisk>;
   /** In such a pool: takes the volumes that the database does not know. */
   findUnknown?(): Promise<void>;
+  /** In such a pool: see `Volumes.inventory`. */
+  inventory?(): Promise<VolumeRef[]>;
   /** Whether an unpacked image is there now, in a pool where other members add and remove them. */
   findImage?(path: string): Promise<boolean>;
   /**

@@ -1,0 +1,40 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import { arrayFaults, type DiskFault } from '@incus/drivers/host/disks/disk-faults.js';
+import { SmartDisks } from '@incus/drivers/host/disks/smart.js';
+import { Settings } from '../../config/settings.js';
+import { within } from '../../deadline.js';
+import { HostWatch } from '../../host-state/host-watch.js';
+import { Loop } from '../../loop.js';
+import type { HostFacts } from '../../member/member-facts.js';
+import { PROBE_MS } from './patience.js';
+
+/** SMART commands can stall a disk's queue, and their results change slowly. */
+const SMART_MS = 10 * 60_000;
+
+/** Gathers the state of this host's disks and of its repairs. It works only when asked. */
+@Injectable()
+export class HostFactsReader {
+  private readonly disks = new SmartDisks();
+  private smart: { readonly faults: readonly DiskFault[]; readonly failure?: string } = { faults: [] };
+  private smartAtMs = Number.NEGATIVE_INFINITY;
+  private readonly smartReads = new Loop(
+    async () => (this.smart = { faults: await this.disks.read() }),
+    (error) => (this.smart = { ...this.smart, failure: messageOf(error) }),
+  );
+
+  constructor(
+    @Settings private readonly settings: Settings,
+    @Inject(HostWatch) private readonly watch: HostWatch,
+  ) {}
+
+  /** If the disks answer too late, their results are in the next report. */
+  async read(): Promise<HostFacts> {
+    if (this.settings.fake) return { unrepaired: [], disks: [] };
+    if (performance.now() - this.smartAtMs > SMART_MS) {
+      this.smartAtMs = performance.now();
+      await within(PROBE_MS, this.smartReads.now());
+    }
+    return { unrepaired: this.watch.unrepaired, disks: [...(await arrayFaults()), ...this.smart.faults], smartFailure: this.smart.failure };
+  }
+}

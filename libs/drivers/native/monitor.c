@@ -1,0 +1,234 @@
+/*
+ * monitor TABLE
+ *
+ * Reports the changes of the host that can break networks, one in each line of standard output. It sleeps until the
+ * kernel has something to say, and ends with the daemon, when standard input does.
+ *
+ *   ready                       the subscriptions are in place
+ *   lost                        the kernel has dropped events
+ *   table                       an nftables table named TABLE was deleted
+ *   remove NAME, add NAME       a chain or set of such a table was deleted or lost a rule; it was created or got a rule
+ *   commit                      the end of an nftables transaction
+ *   link NAME                   an interface was deleted, is down, or lost an address
+ *   bridge NAME                 a bridge was created
+ *   exit                        a watched process has ended
+ *
+ * Each line of standard input, "PID START-TIME", names a process to watch.
+ */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netlink.h>
+#include <linux/rtnetlink.h>
+#include <net/if.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "sidecar.h"
+
+enum { WAY_ORDERS, WAY_LINKS, WAY_FIREWALL, WAY_PROCESSES };
+/* A transaction sends one message for each rule and element. Memory is used only while they wait. */
+enum { QUEUE_BYTES = 8 * 1024 * 1024 };
+
+static struct pollfd *ways;
+static size_t way_count = WAY_PROCESSES;
+static const char *table;
+
+/* The rules of a chain come one after the other, and are reported once. */
+static void say(const char *word, const char *name)
+{
+	static char last[300];
+	char line[sizeof(last)];
+
+	if (name != NULL && strchr(name, '\n') != NULL)
+		return;
+	snprintf(line, sizeof(line), "%s%s%s\n", word, name != NULL ? " " : "", name != NULL ? name : "");
+	if ((strcmp(word, "add") == 0 || strcmp(word, "remove") == 0) && strcmp(line, last) == 0)
+		return;
+	strcpy(last, line);
+	if (fputs(line, stdout) == EOF)
+		exit(0);
+}
+
+static const struct rtattr *attribute_in(const void *start, long size, int type)
+{
+	for (const struct rtattr *at = start; RTA_OK(at, size); at = RTA_NEXT(at, size)) {
+		if ((at->rta_type & NLA_TYPE_MASK) == type)
+			return at;
+	}
+	return NULL;
+}
+
+/* `head` is the size of the structure between the header of the message and its attributes. */
+static const struct rtattr *attribute_of(const struct nlmsghdr *message, size_t head, int type)
+{
+	return attribute_in((const char *)NLMSG_DATA(message) + NLMSG_ALIGN(head), (long)message->nlmsg_len - (long)NLMSG_SPACE(head), type);
+}
+
+static const char *text_of(const struct rtattr *attribute)
+{
+	return attribute != NULL && memchr(RTA_DATA(attribute), '\0', RTA_PAYLOAD(attribute)) != NULL ? RTA_DATA(attribute) : "";
+}
+
+static void hear_firewall(const struct nlmsghdr *message)
+{
+	int type = NFNL_MSG_TYPE(message->nlmsg_type), name;
+
+	if (type == NFT_MSG_NEWGEN) {
+		say("commit", NULL);
+		return;
+	}
+	/* Tables, chains, rules and sets all name their table in the same attribute. */
+	if (strcmp(text_of(attribute_of(message, sizeof(struct nfgenmsg), NFTA_TABLE_NAME)), table) != 0)
+		return;
+	if (type == NFT_MSG_DELTABLE) {
+		say("table", NULL);
+		return;
+	}
+	if (type == NFT_MSG_NEWCHAIN || type == NFT_MSG_DELCHAIN)
+		name = NFTA_CHAIN_NAME;
+	else if (type == NFT_MSG_NEWRULE || type == NFT_MSG_DELRULE)
+		name = NFTA_RULE_CHAIN;
+	else if (type == NFT_MSG_NEWSET || type == NFT_MSG_DELSET)
+		name = NFTA_SET_NAME;
+	else
+		return;
+	say(type == NFT_MSG_NEWCHAIN || type == NFT_MSG_NEWRULE || type == NFT_MSG_NEWSET ? "add" : "remove",
+	    text_of(attribute_of(message, sizeof(struct nfgenmsg), name)));
+}
+
+static void hear_link(const struct nlmsghdr *message)
+{
+	const struct ifinfomsg *link = NLMSG_DATA(message);
+	const struct rtattr *about;
+	const char *name;
+	char found[IF_NAMESIZE];
+
+	if (message->nlmsg_type == RTM_DELADDR) {
+		if (if_indextoname(((const struct ifaddrmsg *)NLMSG_DATA(message))->ifa_index, found) != NULL)
+			say("link", found);
+		return;
+	}
+	/* Messages of the family AF_BRIDGE are about ports. */
+	if ((message->nlmsg_type != RTM_NEWLINK && message->nlmsg_type != RTM_DELLINK) || link->ifi_family != AF_UNSPEC)
+		return;
+	name = text_of(attribute_of(message, sizeof(*link), IFLA_IFNAME));
+	about = attribute_of(message, sizeof(*link), IFLA_LINKINFO);
+	if (message->nlmsg_type == RTM_NEWLINK && link->ifi_change == ~0U && about != NULL &&
+	    strcmp(text_of(attribute_in(RTA_DATA(about), (long)RTA_PAYLOAD(about), IFLA_INFO_KIND)), "bridge") == 0)
+		say("bridge", name);
+	else if (message->nlmsg_type == RTM_DELLINK || (link->ifi_flags & IFF_UP) == 0)
+		say("link", name);
+}
+
+static void receive(int fd, void (*hear)(const struct nlmsghdr *message))
+{
+	static _Alignas(struct nlmsghdr) char buffer[64 * 1024];
+	ssize_t got;
+
+	while ((got = recv(fd, buffer, sizeof(buffer), MSG_DONTWAIT)) > 0 || (got < 0 && errno == ENOBUFS)) {
+		if (got < 0)
+			say("lost", NULL);
+		for (const struct nlmsghdr *message = (const void *)buffer; got > 0 && NLMSG_OK(message, got); message = NLMSG_NEXT(message, got))
+			hear(message);
+	}
+	if (got < 0 && errno != EAGAIN && errno != EINTR)
+		fail("recv");
+}
+
+static int subscribe(int protocol, unsigned groups)
+{
+	struct sockaddr_nl address = { .nl_family = AF_NETLINK, .nl_groups = groups };
+	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol), bytes = QUEUE_BYTES;
+
+	/* A kernel without netfilter has no rules to lose. */
+	if (fd < 0 && errno == EPROTONOSUPPORT)
+		return -1;
+	if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+		fail("netlink");
+	/* With the default size, "lost" is only more frequent. */
+	(void)setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &bytes, sizeof(bytes));
+	return fd;
+}
+
+static void watch(const char *order)
+{
+	struct task task;
+	unsigned long long start_time;
+	int pid;
+
+	if (sscanf(order, "%d %llu", &pid, &start_time) != 2)
+		return;
+	if (task_open(&task, pid, start_time) < 0) {
+		say("exit", NULL);
+		return;
+	}
+	ways = realloc(ways, (way_count + 1) * sizeof(*ways));
+	if (ways == NULL)
+		fail("realloc");
+	ways[way_count++] = (struct pollfd){ .fd = task.pidfd, .events = POLLIN };
+}
+
+/* Returns false at the end of standard input. */
+static bool obey(void)
+{
+	static char orders[4096];
+	static size_t used;
+	ssize_t got = read(STDIN_FILENO, orders + used, sizeof(orders) - used);
+	char *end;
+
+	if (got <= 0)
+		return got < 0 && (errno == EINTR || errno == EAGAIN);
+	used += (size_t)got;
+	while ((end = memchr(orders, '\n', used)) != NULL) {
+		*end = '\0';
+		watch(orders);
+		used -= (size_t)(end + 1 - orders);
+		memmove(orders, end + 1, used);
+	}
+	return true;
+}
+
+int command_monitor(int argc, char **argv)
+{
+	if (argc != 3) {
+		complain("usage: monitor TABLE");
+		return 2;
+	}
+	table = argv[2];
+	ways = calloc(way_count, sizeof(*ways));
+	if (ways == NULL)
+		fail("calloc");
+	ways[WAY_ORDERS].fd = STDIN_FILENO;
+	ways[WAY_LINKS].fd = subscribe(NETLINK_ROUTE, RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR);
+	ways[WAY_FIREWALL].fd = subscribe(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1));
+	for (size_t i = 0; i < way_count; i++)
+		ways[i].events = POLLIN;
+	say("ready", NULL);
+	while (fflush(stdout) == 0) {
+		if (poll(ways, way_count, -1) < 0) {
+			if (errno != EINTR)
+				fail("poll");
+			continue;
+		}
+		if (ways[WAY_LINKS].revents != 0)
+			receive(ways[WAY_LINKS].fd, hear_link);
+		if (ways[WAY_FIREWALL].revents != 0)
+			receive(ways[WAY_FIREWALL].fd, hear_firewall);
+		for (size_t i = way_count; i-- > WAY_PROCESSES;) {
+			if (ways[i].revents == 0)
+				continue;
+			close(ways[i].fd);
+			ways[i] = ways[--way_count];
+			say("exit", NULL);
+		}
+		if (ways[WAY_ORDERS].revents != 0 && !obey())
+			break;
+	}
+	return 0;
+}
