@@ -63,6 +63,7 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
   'The model keeps only the latest backup of each name': [`DELETE ${REPOSITORY}/backups/{id}`, `POST ${REPOSITORY}/prune`],
   'The model has three members with fixed names and no groups': ['POST /1.0/cluster/members/{name}', '* /1.0/cluster/groups*'],
   'The other members overrule a wrong clock, so there is none to accept': ['POST /1.0/x-clock/accept'],
+  'Notification targets refer to no object': ['* /1.0/x-notification-targets*'],
   'They need a lost cluster or a second version': ['* /1.0/x-backup-recovery*', '* /1.0/x-upgrade/*'],
   'Operations end before the operator could name them; a kill interrupts them instead': ['DELETE /1.0/operations/{id}'],
 };

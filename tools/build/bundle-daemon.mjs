@@ -124,6 +124,8 @@ const ENTRIES = {
   'libs/cluster/dist/etcd/grpc-etcd.js': `${dist}/incusd-etcd.cjs`,
   // Loaded at the first use of a passkey.
   [`${dist}/identity/browser/webauthn.js`]: `${dist}/incusd-webauthn.cjs`,
+  // Loaded for the first e-mail.
+  [`${dist}/notifications/channels/smtp.js`]: `${dist}/incusd-smtp.cjs`,
   // Beside the daemon, whose threads and native add-ons it uses.
   'apps/lxd-to-incus/dist/main.js': `${dist}/lxd-to-incus.cjs`,
 };

@@ -64,6 +64,7 @@ const BUNDLES = [
       'incusd-documents.cjs',
       'incusd-etcd.cjs',
       'incusd-webauthn.cjs',
+      'incusd-smtp.cjs',
       'lxd-to-incus.cjs',
     ].map((name) => `apps/incusd/dist/${name}`),
   },

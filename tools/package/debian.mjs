@@ -157,6 +157,7 @@ const PACKAGES = {
         'incusd-documents.cjs',
         'incusd-etcd.cjs',
         'incusd-webauthn.cjs',
+        'incusd-smtp.cjs',
         'lxd-to-incus.cjs',
       ])
         stage.add(`apps/incusd/dist/${name}`, `${HOME}/apps/incusd/dist/${name}`);

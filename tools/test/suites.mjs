@@ -122,6 +122,7 @@ export const SUITES = [
   forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings.', INSTANCES, STORAGE),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
   forRelease('networks', 'host-repair. network-extensions. ovn-', NETWORKS, daemon('host-state/')),
+  forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
   forRelease('replication', 'replication', daemon('replication/ healing/'), STORAGE),
   forRelease('takeover', 'takeover-cluster.', TAKEOVER),
   forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),

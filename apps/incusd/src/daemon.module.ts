@@ -51,6 +51,7 @@ import { ApplyModule } from './apply/apply.module.js';
 import { BucketsModule } from './buckets/buckets.module.js';
 import { ChangesModule } from './changes/changes.module.js';
 import { type TrustedClock, TrustedClockOf } from './member/trusted-clock.js';
+import { NotificationsModule } from './notifications/notifications.module.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -135,6 +136,7 @@ export const FEATURES = [
   HealingModule,
   HostStateModule,
   HealthModule,
+  NotificationsModule,
   SupportModule,
   WarningsModule,
 ] as const;

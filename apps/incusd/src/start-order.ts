@@ -103,6 +103,7 @@ import { InstanceLinks } from './storage/instance-volumes/instance-links.js';
 import { changeParticipants } from './change-participants.js';
 import { Participants } from './changes/participants.js';
 import { type TrustedClock, TrustedClockOf } from './member/trusted-clock.js';
+import { Notifier } from './notifications/notifier.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -273,6 +274,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(HealingService),
     nest.get(SilentPools),
     nest.get(OperationHistory),
+    nest.get(Notifier),
     { start: () => nest.get(InterruptedUpdates).startAgain(lifecycle.stopping) },
     { start: () => nest.get(LatePools).start(lifecycle.stopping) },
     {

@@ -23,6 +23,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
   },
   { page: 'docs/storage/ceph.md', commands: / create remote /, reason: 'Needs Ceph. test/system/ceph.test.ts runs such commands' },
   { page: 'docs/storage/buckets.md', commands: / create s3 /, reason: 'Needs Ceph. test/release/cephobject.test.ts runs such commands' },
+  {
+    page: 'docs/clusters/notifications.md',
+    commands: /^incus notification test /,
+    reason: 'Needs a mail server. test/release/notifications.test.ts has one',
+  },
   { page: 'docs/internals/correctness.md', commands: /^npm /, reason: 'Starts the simulations and other tests, some for half an hour' },
   { page: 'docs/internals/operator.md', commands: /^(npm|unshare) /, reason: 'test/system/operator.test.ts runs the operator' },
   { page: 'docs/internals/testing.md', commands: /^np[mx] /, reason: 'Starts the tests, including this one' },

@@ -60,6 +60,7 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
     steps: [{ at: 'incus storage bucket import', after: 'incus storage bucket key list default photos-again | has gallery' }],
   },
   'docs/clusters/health.md': { setup: 'minimal_server' },
+  'docs/clusters/notifications.md': { setup: 'minimal_server; echo secret >password.txt; echo tk_secret >token.txt' },
   'docs/clusters/time.md': { setup: 'minimal_server' },
   'docs/start/troubleshooting.md': {
     setup: WITH_WEB,

@@ -81,6 +81,11 @@ export const COMMANDS: readonly LazyCommand[] = [
   },
   { name: 'network', short: 'Manage and attach instances to networks', load: async () => (await import('./network/network.js')).network },
   {
+    name: 'notification',
+    short: 'Manage where findings and failovers are sent',
+    load: async () => (await import('./notification.js')).notification,
+  },
+  {
     name: 'operation',
     short: 'List, show and delete background operations',
     hidden: true,

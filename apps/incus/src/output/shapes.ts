@@ -35,6 +35,8 @@ export const SHAPES = {
   BackupRepository: 'name:s url:s <BackupRepositoryPut> secret_names:[]s damage:s used_by:[]s',
   RepositoryBackup: 'id:s type:s project:s name:s pool:s series:s location:s created_at:t size:i added:i',
   BackupJob: 'repository:s type:s project:s name:s pool:s location:s schedule:s status:s succeeded_at:s failed_at:s error:s next_at:s',
+  NotificationTargetPut: 'description:s config:{}s',
+  NotificationTarget: 'name:s type:s <NotificationTargetPut> secret_names:[]s error:s',
   ClusterGroup: '<ClusterGroupPut> <ClusterGroupPost> used_by:[]s?',
   ClusterGroupPost: 'name:s',
   ClusterGroupPut: 'description:s members:[]s config:{}s?y',

@@ -15,6 +15,7 @@ import { faultTolerance } from './facts/fault-tolerance.js';
 import { MemberSurvey } from './facts/member-survey.js';
 import { judge } from './judge.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { listNotificationTargets } from '@incus/db/repositories/server/notification-targets.repository.js';
 
 /** `GET /1.0/x-health`. It reads this member's replica as it is, so it answers without a quorum. */
 @Injectable()
@@ -43,6 +44,7 @@ export class HealthService {
       replication: store.readNow((view) => describeAll(view, clock.nowMs())),
       breaches: store.readNow((view) => layoutOf(view)).breaches(),
       credentials: this.credentials.read(),
+      notificationTargets: store.readNow(listNotificationTargets),
       warnings: store.readNow((view) => listWarnings(view, undefined)).filter(({ status }) => status === 'new'),
       repositoryBackups: store.readNow((view) => backupFacts(view, clock.nowMs(), thisMember.isClustered)),
       backups: store.readNow(storedBackups),

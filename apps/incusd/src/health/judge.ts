@@ -5,6 +5,7 @@ import { expiry } from './checks/credentials.js';
 import { etcdQuota, hardware, unrepaired } from './checks/host.js';
 import { clocks, members, quorum, replicas, versions } from './checks/members.js';
 import { healthChecks, instances, snapshots, unapplied, warnings } from './checks/objects.js';
+import { notifications } from './checks/notifications.js';
 import { placement } from './checks/placement.js';
 import { replication } from './checks/replication.js';
 import { disks, pools } from './checks/storage.js';
@@ -31,11 +32,12 @@ const CHECKS: Readonly<Record<string, Check>> = {
   healthcheck: healthChecks,
   snapshot: snapshots,
   backup: backups,
+  notification: notifications,
   warning: warnings,
 };
 
 /** A dead pool can stop thousands of instances. */
-const FINDINGS_PER_CHECK = 100;
+export const FINDINGS_PER_CHECK = 100;
 
 /** Computes the report from the facts alone. */
 export function judge(facts: ClusterFacts): HealthReport {

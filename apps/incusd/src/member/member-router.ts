@@ -35,7 +35,7 @@ const NOT_PASSED_ON = new Set([
 const DEFINED_ANYWHERE = new Set(['storage-pools', 'networks']);
 
 /** The server itself (no name) and its collections that each member answers for itself. */
-const OF_A_MEMBER = new Set(['', 'resources', 'metrics', 'x-clock', 'x-doctor', 'x-upgrade', 'x-usage']);
+const OF_A_MEMBER = new Set(['', 'resources', 'metrics', 'x-clock', 'x-doctor', 'x-notification-targets', 'x-upgrade', 'x-usage']);
 
 /** What was read of a connection after the headers: the first bytes of the new protocol, or the body of a POST. */
 interface FirstBytes {

@@ -200,6 +200,7 @@ export const NEWER_FEATURES = {
   // Their tables, and the members `user/NAME` of groups.
   browserLogins: 20,
   backupRepositories: 21,
+  notifications: 24,
   // Release 0.1.0 ignores the headers of these extensions. A stock client would save an empty file as its direct backup.
   backupExtensions: 21,
   // Release 0.2.0 ignores `x_refresh_config` and the overrides of a restore, and keeps the files of a volume that has moved away.

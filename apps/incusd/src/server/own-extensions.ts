@@ -69,4 +69,6 @@ export const OWN: readonly string[] = [
   'x_force_delete',
   // `/1.0/x-clock/accept`: a member trusts its system time again after a jump.
   'x_clock',
+  // `/1.0/x-notification-targets`: health findings and failovers by e-mail, ntfy and webhooks.
+  'x_notifications',
 ];

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { allConfigEntries, type ConfigEntry } from '@incus/db/repositories/core/config-values.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { listNotificationTargets } from '@incus/db/repositories/server/notification-targets.repository.js';
 import { ServerConfigService } from '../server/server-config.service.js';
 import { StoreOf } from '../store.port.js';
 import { KnownSecrets } from './known-secrets.js';
@@ -16,12 +17,12 @@ export class Redactors {
   ) {}
 
   make(): Redactor {
-    // Whatever its name, each secret of a repository counts as a password.
-    const ofRepositories = this.store
-      .readNow(listBackupRepositories)
+    // Whatever its name, each secret of a repository or a notification target counts as a password.
+    const writeOnly = this.store
+      .readNow((view) => [...listBackupRepositories(view), ...listNotificationTargets(view)])
       .flatMap(({ secrets }) => Object.values(secrets).map((value): ConfigEntry => ['password', value]));
     return new Redactor(
-      new KnownSecrets([...this.store.readNow(allConfigEntries), ...ofRepositories, ...Object.entries(this.serverConfig.config())]),
+      new KnownSecrets([...this.store.readNow(allConfigEntries), ...writeOnly, ...Object.entries(this.serverConfig.config())]),
     );
   }
 }

@@ -78,11 +78,11 @@ const webAddress: Check = (value) =>
   /^https?:\/\/[^/\s]+/.test(value) ? undefined : 'not an address that begins with http:// or https://';
 
 /** For an address that tenants get to see. */
-const publicWebAddress: Check = (value) =>
+export const publicWebAddress: Check = (value) =>
   webAddress(value) ?? (/^https?:\/\/[^/]*@/.test(value) ? 'must not contain a user name or password' : undefined);
 
 /** As in the specification Standard Webhooks. */
-const webhookSecret: Check = (value) =>
+export const webhookSecret: Check = (value) =>
   /^whsec_[A-Za-z0-9+/]{32,86}={0,2}$/.test(value) ? undefined : 'not "whsec_" and 24 to 64 bytes in Base64';
 
 const domainNames: Check = (value) => {

@@ -7,5 +7,8 @@ export const migration: Migration = {
   CREATE INDEX instances_devices_config_source_idx ON instances_devices_config (value) WHERE key = 'source';
   CREATE INDEX profiles_devices_config_source_idx ON profiles_devices_config (value) WHERE key = 'source';
   CREATE INDEX instances_snapshots_devices_config_source_idx ON instances_snapshots_devices_config (value) WHERE key = 'source';
+  CREATE TABLE notification_targets (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, type TEXT NOT NULL,
+    description TEXT NOT NULL, config TEXT NOT NULL, secrets TEXT NOT NULL, reported TEXT NOT NULL, revision INTEGER NOT NULL,
+    error TEXT NOT NULL, UNIQUE (name));
   `,
 };

@@ -2,7 +2,12 @@ import { existsSync } from 'node:fs';
 import { Connection } from '../sqlite/connection.js';
 
 /** Why a server has something to do although nobody asks it. */
-export type Activation = 'auto-started instances' | 'scheduled instance snapshots' | 'scheduled volume snapshots' | 'backup repositories';
+export type Activation =
+  | 'auto-started instances'
+  | 'scheduled instance snapshots'
+  | 'scheduled volume snapshots'
+  | 'backup repositories'
+  | 'notification targets';
 
 const CONFIG = `SELECT i.id, c.key, c.value, 0 AS layer FROM instances i JOIN instances_config c ON c.instance_id = i.id
   UNION ALL SELECT i.id, c.key, c.value, -x.apply_order FROM instances i JOIN instances_profiles x ON x.instance_id = i.id
@@ -27,8 +32,11 @@ export function storedActivation(path: string): Activation | undefined {
        WHERE v.type = 2 AND c.key = 'snapshots.schedule' AND c.value <> ''`,
     );
     if ((volumes?.count ?? 0) > 0) return 'scheduled volume snapshots';
-    const hasTable = connection.get("SELECT 1 FROM sqlite_schema WHERE name = 'backup_repositories'") !== undefined;
-    return hasTable && connection.get('SELECT 1 FROM backup_repositories') !== undefined ? 'backup repositories' : undefined;
+    const hasRows = (table: string): boolean =>
+      connection.get('SELECT 1 FROM sqlite_schema WHERE name = ?', table) !== undefined &&
+      connection.get(`SELECT 1 FROM ${table}`) !== undefined;
+    if (hasRows('backup_repositories')) return 'backup repositories';
+    return hasRows('notification_targets') ? 'notification targets' : undefined;
   } finally {
     connection.close();
   }

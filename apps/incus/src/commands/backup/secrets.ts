@@ -26,11 +26,14 @@ export function readSecrets(flags: FlagValues<typeof SECRET_FLAGS>): Record<stri
   if ([passwordFile, secretsFile, keyFile].filter(isStandardInput).length > 1)
     throw new Error('Only one of --password-file, --secrets-file and --ssh-key-file can read standard input');
   const secrets = secretsFile === '' ? {} : variablesIn(secretsFile);
-  if (passwordFile !== '') secrets['password'] = trimSpace(textOf(passwordFile, 'password'));
+  if (passwordFile !== '') secrets['password'] = secretIn(passwordFile, 'password');
   // OpenSSH refuses a key with CRLF, or without the last line feed.
   if (keyFile !== '') secrets['ssh.key'] = `${trimSpace(textOf(keyFile, 'SSH key')).replaceAll('\r\n', '\n')}\n`;
   return secrets;
 }
+
+/** @param content What it is, for an error message. */
+export const secretIn = (file: string, content: string): string => trimSpace(textOf(file, content));
 
 function variablesIn(file: string): Record<string, string> {
   const variables = parseEnvironment(textOf(file, 'secrets'), nameOf(file), { needsValues: true });

@@ -62,6 +62,7 @@ export interface ClusterFacts {
   /** Required placement rules that do not hold. */
   readonly breaches: readonly Breach[];
   readonly credentials: readonly Credential[];
+  readonly notificationTargets?: readonly { readonly name: string; readonly error: string }[];
   /** Those that are neither acknowledged nor resolved. */
   readonly warnings: readonly WarningRecord[];
   readonly repositoryBackups: BackupFacts;
