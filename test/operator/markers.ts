@@ -1,5 +1,5 @@
 /** Markers are written and read in the directories of the pools, so that the daemon cannot vouch for itself. */
-import { closeSync, existsSync, futimesSync, mkdirSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, futimesSync, mkdirSync, openSync, readdirSync, rmSync, readSync, writeSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isReplicaName } from '@incus/drivers/storage/layout/replica-names.js';
 import { BLANK, MEMBERS, type Place, POOLS, type World } from './world.js';
@@ -45,6 +45,8 @@ export class Markers {
       holder.marker = `${holder.name}#${++this.written}`;
       const path = join(this.directoryOf(holder), layoutOf(holder).file);
       mkdirSync(dirname(path), { recursive: true });
+      // With the checksum of the last marker, the object would count as damaged.
+      if (holder.type === 'bucket') rmSync(`${path}.meta`, { force: true });
       const file = openSync(path, existsSync(path) ? 'r+' : 'w');
       writeSync(file, holder.marker.padEnd(MARKER_BYTES, '\0'));
       // rsync takes files of the same size and time for equal, and the kernel gives all writes of one tick the same time.

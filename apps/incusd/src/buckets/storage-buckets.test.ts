@@ -239,6 +239,49 @@ describe('the S3 listener', () => {
     expect(await complete({ 'x-amz-checksum-crc32': 'rBMwBw==-2' })).toBe('');
   });
 
+  test('returns the checksums of objects, parts and copies, and refuses a damaged object', async () => {
+    const s3 = await create('kept');
+    const checksumOf = async (key: string, headers = {}): Promise<unknown[]> => {
+      const answer = await s3.ask('GET', `/kept/${key}`, '', { 'x-amz-checksum-mode': 'ENABLED', ...headers });
+      return [answer.headers['x-amz-checksum-crc32'], answer.headers['x-amz-checksum-type']];
+    };
+    const whole = ['y/Q5Jg==', 'FULL_OBJECT'];
+    const put = await s3.ask('PUT', '/kept/k', '123456789', { 'x-amz-checksum-crc32': 'y/Q5Jg==' });
+    expect([put.headers['x-amz-checksum-crc32'], await checksumOf('k')]).toEqual([whole[0], whole]);
+    for (const headers of [{ range: 'bytes=0-1' }, { 'x-amz-checksum-mode': '' }])
+      expect(await checksumOf('k', headers)).toEqual([undefined, undefined]);
+
+    const [id] = (await s3.ask('POST', '/kept/joined?uploads', '', { 'x-amz-checksum-algorithm': 'CRC32' })).all('UploadId');
+    let parts = '';
+    for (const [number, text] of Object.entries({ 1: '1234', 2: '56789' })) {
+      const { etag, 'x-amz-checksum-crc32': sum } = (await s3.ask('PUT', `/kept/joined?partNumber=${number}&uploadId=${id}`, text)).headers;
+      parts += `<Part><PartNumber>${number}</PartNumber><ETag>${etag}</ETag><ChecksumCRC32>${String(sum)}</ChecksumCRC32></Part>`;
+    }
+    const complete = (list: string) =>
+      s3.ask('POST', `/kept/joined?uploadId=${id}`, `<CompleteMultipartUpload>${list}</CompleteMultipartUpload>`);
+    expect((await complete(parts.replace(/CRC32>[^<]+/, 'CRC32>AAAAAA=='))).code).toBe('InvalidPart');
+    expect([(await complete(parts)).all('ChecksumCRC32'), await checksumOf('joined')]).toEqual([
+      ['rBMwBw==-2'],
+      ['rBMwBw==-2', 'COMPOSITE'],
+    ]);
+    await s3.ask('PUT', '/kept/copy', '', { 'x-amz-copy-source': 'kept/joined' });
+    expect(await checksumOf('copy')).toEqual(whole);
+
+    writeFileSync(join(volumeOf('kept'), 'data/k'), '123456780');
+    const answers = [await s3.ask('GET', '/kept/k'), await s3.ask('PUT', '/kept/copy', '', { 'x-amz-copy-source': 'kept/k' })];
+    expect(answers.map((answer) => [answer.status, answer.all('Message')])).toEqual(
+      [0, 1].map(() => [500, [expect.stringContaining('is damaged')]]),
+    );
+    expect(await slice.outcome(await slice.ask('POST', `${BUCKETS}/kept/backups`, { name: 'b' }))).toContain('"k" is damaged');
+
+    await s3.ask('DELETE', '/kept/k');
+    expect(await slice.outcome(await slice.ask('POST', `${BUCKETS}/kept/backups`, { name: 'b' }))).toBe('');
+    const backup = readFileSync(join(slice.dir, 'backups/buckets/pool/default_kept/b'));
+    await slice.ok('DELETE', `${BUCKETS}/kept`);
+    expect(await slice.outcome(await upload(backup, 'kept'))).toBe('');
+    expect([await checksumOf('copy'), await checksumOf('joined')]).toEqual([whole, whole]);
+  });
+
   test('keeps room for writes and exports while every read is taken', async () => {
     await create('busy');
     const bucket = slice.store.readNow((view) => listBuckets(view, { name: 'busy' }))[0]!;

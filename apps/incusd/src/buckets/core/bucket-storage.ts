@@ -4,6 +4,7 @@ import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/st
 import type { View } from '@incus/db/store/store.js';
 import type { Attributes } from '../objects/object-meta.js';
 import type { Content } from '../objects/object-staging.js';
+import type { ObjectChecksum } from '../protocol/checksums.js';
 
 /** An object on its way into or out of a backup. Its content must be read before the next object is. */
 export interface CarriedObject {
@@ -11,6 +12,7 @@ export interface CarriedObject {
   readonly content: Content;
   readonly attributes: Attributes;
   readonly modifiedAt: Date;
+  readonly checksum?: ObjectChecksum | undefined;
 }
 
 export type BucketSpec = BucketName & { readonly config: ConfigMap };

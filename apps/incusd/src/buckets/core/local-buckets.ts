@@ -19,6 +19,8 @@ import { bytesOf, textOf } from '../protocol/s3-request.js';
 import { bucketRef } from './bucket-names.js';
 import type { BucketSpec, BucketStorage, CarriedObject } from './bucket-storage.js';
 import { OpenBuckets } from './open-buckets.js';
+import { withChecksum } from '../objects/object-staging.js';
+import { typeOf } from '../protocol/checksums.js';
 
 const SYNC_MS_MAX = 3600_000;
 const MIB = 1024 ** 2;
@@ -58,9 +60,11 @@ export class LocalBuckets {
         await writeFormatFile(directory, { bucket: STORED_FORMATS.bucket });
         if (objects === undefined) return;
         store.space.limit = sizeOf(bucket.config);
-        for await (const { key, content, attributes, modifiedAt } of objects) {
+        for await (const { key, content, attributes, modifiedAt, checksum } of objects) {
           requireKey(key);
-          await store.write(key, content, { attributes, modifiedAt });
+          // The parts of a composite checksum are unknown here, so the object gets one of its bytes.
+          const expected = checksum !== undefined && typeOf(checksum) === 'FULL_OBJECT' ? { key, value: checksum.value } : undefined;
+          await store.write(key, withChecksum(content, checksum?.algorithm, expected), { attributes, modifiedAt });
         }
         await runOk(['sync', '--file-system', directory], { timeoutMs: SYNC_MS_MAX, signal });
       }),
@@ -118,7 +122,7 @@ async function* objectsOf(store: ObjectStore, signal: AbortSignal): AsyncGenerat
     const { meta } = object;
     try {
       const content = { bytes: meta.size, chunks: object.content(signal) };
-      yield { key, content, attributes: importable(key, meta), modifiedAt: new Date(meta.last_modified) };
+      yield { key, content, attributes: importable(key, meta), modifiedAt: new Date(meta.last_modified), checksum: meta.checksum };
     } finally {
       await object.close();
     }

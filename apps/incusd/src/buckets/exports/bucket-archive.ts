@@ -6,7 +6,7 @@ import { encodeEntry, padding, type TarEntry } from '@incus/drivers/image/archiv
 import { TarReader } from '@incus/drivers/image/archive/tar-reader.js';
 import { clock } from '../../clock.js';
 import type { CarriedObject } from '../core/bucket-storage.js';
-import { checkedAttributes, parseStored } from '../objects/object-meta.js';
+import { checkedAttributes, ChecksumSchema, parseStored } from '../objects/object-meta.js';
 import { bytesOf, textOf } from '../protocol/s3-request.js';
 
 /** A backup has the format of Incus: `backup/index.yaml`, then each object as `backup/bucket/KEY`. Incus skips the two additions. */
@@ -14,8 +14,9 @@ import { bytesOf, textOf } from '../protocol/s3-request.js';
 const OBJECTS = 'backup/bucket/';
 /** The objects whose keys end in a slash, with `.folder` in its place. */
 const FOLDERS = 'backup/bucket-folders/';
-/** The extended attribute with the content type and the metadata of an object. */
+/** The extended attribute with the content type, the metadata and the checksum of an object. */
 const ATTRIBUTES = 'user.incus.object';
+const WithChecksum = z.object({ checksum: ChecksumSchema });
 
 const headerOf = (name: string, storedBytes: number, at: Date, xattrs: TarEntry['xattrs']): Buffer =>
   encodeEntry({
@@ -27,8 +28,8 @@ const headerOf = (name: string, storedBytes: number, at: Date, xattrs: TarEntry[
 export async function* archiveEntries(index: string, objects: AsyncIterable<CarriedObject>): AsyncGenerator<Buffer> {
   const body = Buffer.from(index);
   yield Buffer.concat([headerOf('backup/index.yaml', body.length, clock.now(), new Map()), body, padding(body.length)]);
-  for await (const { key, content, attributes, modifiedAt } of objects) {
-    const json = JSON.stringify(attributes);
+  for await (const { key, content, attributes, modifiedAt, checksum } of objects) {
+    const json = JSON.stringify({ ...attributes, checksum });
     const name = key.endsWith('/') ? `${FOLDERS}${key.slice(0, -1)}.folder` : `${OBJECTS}${key}`;
     yield headerOf(name, content.bytes, modifiedAt, new Map(json === '{}' ? [] : [[ATTRIBUTES, Buffer.from(json)]]));
     yield* content.chunks;
@@ -48,9 +49,11 @@ export async function* archivedObjects(file: string, signal: AbortSignal): Async
       if (key === undefined || entry.kind === 'directory') continue;
       if (entry.kind !== 'file' || entry.sparse !== undefined || bytesOf(textOf(entry.name)) !== entry.name)
         throw invalid(`The entry ${quote(key.slice(0, 200))} of the backup is not a plain file with a UTF-8 name`);
-      const attributes = checkedAttributes(parseStored(z.unknown(), entry.xattrs.get(ATTRIBUTES)?.toString() ?? '{}'));
+      const json = entry.xattrs.get(ATTRIBUTES)?.toString() ?? '{}';
+      const attributes = checkedAttributes(parseStored(z.unknown(), json));
+      const checksum = parseStored(WithChecksum, json)?.checksum;
       const modifiedAt = new Date(Math.min(Math.max(Number(entry.mtime) * 1000, 0), clock.nowMs()));
-      yield { key, content: { bytes: entry.storedBytes, chunks: reader.body() }, attributes, modifiedAt };
+      yield { key, content: { bytes: entry.storedBytes, chunks: reader.body() }, attributes, modifiedAt, checksum };
     }
     await archive.finish();
     signal.throwIfAborted();

@@ -3,11 +3,11 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { clock } from '../../clock.js';
-import type { JoinedChecksum } from '../protocol/checksums.js';
+import { type ChecksumType, JoinedChecksum, type ObjectChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { type Attributes, attributesOf, type ObjectMeta, parseStored, type UploadInfo, UploadSchema } from './object-meta.js';
 import { UPLOADS } from './object-names.js';
-import { type Content, contentOf } from './object-staging.js';
+import { type Content, contentOf, withChecksum } from './object-staging.js';
 import type { ObjectStore, WriteOptions } from './object-store.js';
 import { isReal, readSmall } from './plain-files.js';
 
@@ -19,12 +19,14 @@ export interface Upload {
 export interface NamedPart {
   readonly number: number;
   readonly etag: string;
+  readonly checksum?: ObjectChecksum | undefined;
 }
 
 /** What the client says about the joined object. */
 export interface Expected {
   readonly bytes?: number | undefined;
-  readonly checksums?: readonly JoinedChecksum[];
+  readonly checksum?: ObjectChecksum | undefined;
+  readonly type?: ChecksumType | undefined;
 }
 
 export const PARTS_MAX = 10_000;
@@ -34,18 +36,19 @@ const ID = /^[0-9a-f-]{36}$/;
 
 const infoKey = (id: string): string => `${UPLOADS}/${id}/upload.json`;
 const partKey = (id: string, number: number): string => `${UPLOADS}/${id}/part-${String(number).padStart(5, '0')}`;
-const invalidPart = (number: number): S3Error => new S3Error('InvalidPart', `Part ${number} is missing or has a different ETag`);
+const invalidPart = (number: number): S3Error =>
+  new S3Error('InvalidPart', `Part ${number} is missing or has a different ETag or checksum`);
 
 /** An upload and its parts are objects below `.uploads/ID`, so they are written as safely and count against the size. */
 export class MultipartUploads {
   constructor(private readonly store: ObjectStore) {}
 
   /** @returns Its ID. */
-  async begin(key: string, attributes: Attributes): Promise<string> {
+  async begin(key: string, attributes: Attributes, checksum?: UploadInfo['checksum']): Promise<string> {
     if ((await this.namesIn(UPLOADS)).length >= UPLOADS_MAX)
       throw new S3Error('InvalidRequest', `The bucket has ${UPLOADS_MAX} unfinished multipart uploads. Complete or abort some`);
     const id = randomUUID();
-    await this.store.write(infoKey(id), contentOf(JSON.stringify({ key, ...attributes, initiated: clock.timestamp() })));
+    await this.store.write(infoKey(id), contentOf(JSON.stringify({ key, ...attributes, checksum, initiated: clock.timestamp() })));
     return id;
   }
 
@@ -58,7 +61,8 @@ export class MultipartUploads {
     return found;
   }
 
-  writePart(upload: Upload, number: number, content: Content): Promise<ObjectMeta> {
+  async writePart(upload: Upload, number: number, given: Content): Promise<ObjectMeta> {
+    const content = withChecksum(given, (await this.get(upload)).checksum?.algorithm);
     return this.store.write(partKey(upload.id, number), content, { precondition: async () => void (await this.get(upload)) });
   }
 
@@ -74,7 +78,7 @@ export class MultipartUploads {
     return { parts, isTruncated: numbers.length > count };
   }
 
-  /** The parts stay until the object is published, so the request can be repeated after a failure. */
+  /** The parts stay until the object is published, so the request can be repeated after a failure. The object names its upload, so it can after a success, too. */
   complete(
     upload: Upload,
     parts: readonly NamedPart[],
@@ -83,21 +87,30 @@ export class MultipartUploads {
     expected: Expected = {},
   ): Promise<ObjectMeta> {
     return this.store.locked(`upload ${upload.id}`, async () => {
-      const attributes = attributesOf(await this.get(upload));
-      const md5 = createHash('md5');
+      const md5 = parts.reduce((hash, part) => hash.update(Buffer.from(part.etag, 'hex')), createHash('md5'));
+      const joinedEtag = `${md5.digest('hex')}-${parts.length}`;
+      const present = await this.store.describe(upload.key);
+      if (present?.upload_id === upload.id && present.etag === joinedEtag) {
+        // A crash may have left the parts.
+        if ((await this.find(upload.id)) !== undefined) await this.discard(upload.id);
+        return present;
+      }
+      const info = await this.get(upload);
       let bytes = 0;
-      for (const [at, { number, etag }] of parts.entries()) {
+      for (const [at, { number, etag, checksum }] of parts.entries()) {
         if (number <= (parts[at - 1]?.number ?? 0)) throw new S3Error('InvalidPartOrder', 'The parts must be in ascending order');
         const meta = await this.store.describe(partKey(upload.id, number));
         if (meta?.etag !== etag) throw invalidPart(number);
-        md5.update(etag, 'hex');
+        if (checksum !== undefined && checksum.algorithm === meta.checksum?.algorithm && checksum.value !== meta.checksum.value)
+          throw invalidPart(number);
         bytes += meta.size;
       }
       if ((expected.bytes ?? bytes) !== bytes)
         throw new S3Error('InvalidRequest', `The parts have ${bytes} bytes, but x-amz-mp-object-size is ${expected.bytes}`);
-      const chunks = this.joined(upload.id, parts, expected.checksums ?? [], signal);
-      const options = { attributes, etag: `${md5.digest('hex')}-${parts.length}`, precondition, isPrepaid: true };
-      const meta = await this.store.write(upload.key, { bytes, chunks }, options);
+      const joined = joinedChecksum(info, expected);
+      const content = { bytes, chunks: this.joined(upload.id, parts, joined, signal), checksum: () => joined?.end() };
+      const options = { attributes: attributesOf(info), etag: joinedEtag, uploadId: upload.id, precondition, isPrepaid: true };
+      const meta = await this.store.write(upload.key, content, options);
       await this.discard(upload.id);
       return meta;
     });
@@ -118,7 +131,7 @@ export class MultipartUploads {
   private async *joined(
     id: string,
     parts: readonly NamedPart[],
-    checksums: readonly JoinedChecksum[],
+    checksum: JoinedChecksum | undefined,
     signal: AbortSignal,
   ): AsyncGenerator<Buffer> {
     for (const { number, etag } of parts) {
@@ -126,15 +139,14 @@ export class MultipartUploads {
       try {
         if (part?.meta.etag !== etag) throw invalidPart(number);
         for await (const piece of part.content(signal)) {
-          for (const checksum of checksums) checksum.update(piece);
+          checksum?.update(piece);
           yield piece;
         }
-        for (const checksum of checksums) checksum.endPart();
+        checksum?.endPart();
       } finally {
         await part?.close();
       }
     }
-    for (const checksum of checksums) checksum.verify();
   }
 
   private async get({ id, key }: Upload): Promise<UploadInfo> {
@@ -151,4 +163,10 @@ export class MultipartUploads {
   private async namesIn(name: string): Promise<string[]> {
     return (await ifPresent(readdir(join(this.store.data, name)))) ?? [];
   }
+}
+
+/** The completion can name a checksum, although the upload began without one. */
+function joinedChecksum({ checksum: chosen }: UploadInfo, { checksum, type }: Expected): JoinedChecksum | undefined {
+  if (checksum !== undefined) return new JoinedChecksum(checksum.algorithm, type, checksum.value);
+  return chosen && new JoinedChecksum(chosen.algorithm, type ?? chosen.type);
 }

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { ALGORITHMS, CHECKSUM_TYPES } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { bytesOf, type S3Request, textOf } from '../protocol/s3-request.js';
 
@@ -16,15 +17,27 @@ const AttributesSchema = z.object({
 });
 const time = z.string().refine((text) => !Number.isNaN(Date.parse(text)));
 
-/** The JSON of `KEY.meta`. Only this server writes `key` and `headers`. */
+/** As an export carries it beside the attributes. */
+export const ChecksumSchema = z.object({ algorithm: z.enum(ALGORITHMS), value: z.string().regex(/^[A-Za-z0-9+/=]{1,64}(-\d{1,5})?$/) });
+
+/** The JSON of `KEY.meta`. Only this server writes `headers`, `key` and the fields after it. */
 export const MetaSchema = AttributesSchema.extend({
   etag: z.string().regex(/^[\w-]+$/),
   size: z.number(),
   last_modified: time,
   key: z.string().optional(),
+  checksum: ChecksumSchema.optional(),
+  /** See `block-digests.ts`. */
+  blocks: z.object({ bytes: z.int().positive(), digests: z.string() }).optional(),
+  /** The multipart upload that has made it. */
+  upload_id: z.string().optional(),
 });
 /** The JSON of `upload.json`. */
-export const UploadSchema = AttributesSchema.extend({ key: z.string(), initiated: time });
+export const UploadSchema = AttributesSchema.extend({
+  key: z.string(),
+  initiated: time,
+  checksum: z.object({ algorithm: z.enum(ALGORITHMS), type: z.enum(CHECKSUM_TYPES) }).optional(),
+});
 
 /** What a client says about an object. */
 export type Attributes = z.infer<typeof AttributesSchema>;

@@ -1,7 +1,9 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { type Algorithm, type Digest, digestOf, type ObjectChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { MetaSchema, parseStored } from './object-meta.js';
 import { fileOf, META } from './object-names.js';
@@ -11,6 +13,29 @@ import { isReal, PIECE_BYTES, readSmall, syncFile } from './plain-files.js';
 export interface Content {
   readonly bytes: number;
   readonly chunks: AsyncIterable<Buffer> | Iterable<Buffer>;
+  /** The checksum that clients get. Call it after the last chunk. */
+  readonly checksum?: (() => ObjectChecksum | undefined) | undefined;
+}
+
+/** Gives content a checksum, unless it has one. @param expected Reading it fails at the end if it has a different one. */
+export function withChecksum(
+  content: Content,
+  algorithm: Algorithm | undefined,
+  expected?: { readonly value: string; readonly key: string },
+): Content {
+  if (algorithm === undefined || content.checksum !== undefined) return content;
+  const digest = digestOf(algorithm);
+  let value = '';
+  async function* chunks(): AsyncGenerator<Buffer> {
+    for await (const chunk of content.chunks) {
+      digest.update(chunk);
+      yield chunk;
+    }
+    value = digest.digest().toString('base64');
+    if (expected !== undefined && value !== expected.value)
+      throw new S3Error('BadDigest', `The object ${quote(expected.key)} does not match its checksum`);
+  }
+  return { bytes: content.bytes, chunks: chunks(), checksum: () => ({ algorithm, value }) };
 }
 
 export const contentOf = (text: string): Content => ({ bytes: Buffer.byteLength(text), chunks: [Buffer.from(text)] });
@@ -56,17 +81,16 @@ export class ObjectStaging {
     }
   }
 
-  /** @returns The MD5 of the content, in hex. @throws S3Error if it has a different length */
-  async write(path: string, { bytes, chunks }: Content): Promise<string> {
+  /** @param digests Get the content. @throws S3Error if it has a different length */
+  async write(path: string, { bytes, chunks }: Content, digests: readonly Pick<Digest, 'update'>[] = []): Promise<void> {
     const handle = await open(path, 'wx', 0o600);
     try {
-      const md5 = createHash('md5');
       const buffer = Buffer.allocUnsafe(Math.min(bytes, PIECE_BYTES));
       let [received, filled] = [0, 0];
       for await (const chunk of chunks) {
         received += chunk.length;
         if (received > bytes) break;
-        md5.update(chunk);
+        for (const digest of digests) digest.update(chunk);
         for (let at = 0; at < chunk.length; ) {
           const copied = chunk.copy(buffer, filled, at);
           [at, filled] = [at + copied, (filled + copied) % buffer.length];
@@ -76,7 +100,6 @@ export class ObjectStaging {
       if (received !== bytes) throw new S3Error('IncompleteBody', `The body does not have the announced ${bytes} bytes`);
       await handle.writeFile(buffer.subarray(0, filled));
       if (this.isDurable) await syncFile(handle);
-      return md5.digest('hex');
     } finally {
       await handle.close();
     }

@@ -130,6 +130,51 @@ test('the files of Incus are read, with its leftovers and without metadata', asy
   await expect(ObjectStore.open(volume, signal)).rejects.toThrow('MinIO');
 });
 
+test('a damaged block fails every read that needs it, and no other', async () => {
+  const MIB = 1024 ** 2;
+  const text = 'abcdefg'.repeat(MIB / 2);
+  await store.write('k', contentOf(text));
+  plant('data/k', `${text.slice(0, MIB + 5)}X${text.slice(MIB + 6)}`);
+  const object = await store.read('k');
+  const range = (start: number, bytes: number): Promise<unknown> =>
+    Readable.from(object?.content(signal, start, bytes) ?? [])
+      .toArray()
+      .then((pieces) => Buffer.concat(pieces).toString() === text.slice(start, start + bytes), String);
+  const damaged = expect.stringContaining('"k" is damaged');
+  expect([await range(3, MIB - 3), await range(2 * MIB + 1, 1.5 * MIB - 1), await range(MIB - 1, 2), await range(2 * MIB - 1, 1)]).toEqual([
+    true,
+    true,
+    damaged,
+    damaged,
+  ]);
+  await object?.close();
+});
+
+test('an object of release 0.2.0 is verified by its ETag, and a damaged one can be listed and replaced', async () => {
+  plant('data/k.meta', '{"etag":"900150983cd24fb0d6963f7d28e17f72","size":3,"last_modified":"2026-01-02T03:04:05Z","key":"k"}');
+  plant('data/k', 'abc');
+  expect(await textOf('k')).toBe('abc');
+  for (const content of ['abd', 'ab', '', 'abcd']) {
+    plant('data/k', content);
+    await expect(textOf('k')).rejects.toThrow('is damaged');
+  }
+  expect(await listed()).toEqual(['k']);
+  await store.write('k', contentOf('new'));
+  expect(await textOf('k')).toBe('new');
+});
+
+test('a completion can be repeated with the same parts, until the object is replaced', async () => {
+  const uploads = new MultipartUploads(store);
+  const upload = { key: 'big', id: await uploads.begin('big', {}) };
+  const { etag } = await uploads.writePart(upload, 1, contentOf('part'));
+  const meta = await uploads.complete(upload, [{ number: 1, etag }], undefined, signal);
+  const exists = (): Promise<void> => Promise.reject(new Error('If-None-Match'));
+  expect(await uploads.complete(upload, [{ number: 1, etag }], exists, signal)).toEqual(meta);
+  await expect(uploads.complete(upload, [{ number: 1, etag: '0'.repeat(32) }], undefined, signal)).rejects.toThrow('does not exist');
+  await store.write('big', contentOf('part'));
+  await expect(uploads.complete(upload, [{ number: 1, etag }], undefined, signal)).rejects.toThrow('does not exist');
+});
+
 const NEW_META = '{"etag":"new","size":3,"last_modified":"2026-01-02T03:04:05Z","key":"k"}';
 
 test.each([

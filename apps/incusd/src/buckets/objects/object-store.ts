@@ -6,7 +6,8 @@ import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { clock } from '../../clock.js';
 import { checkFormatFile, FORMAT_FILE } from '../../config/format-file.js';
-import { notInS3, S3Error } from '../protocol/s3-error.js';
+import { DamagedObject, notInS3, S3Error } from '../protocol/s3-error.js';
+import { BlockDigests, verifiedRange } from './block-digests.js';
 import { BLOCK_BYTES, BucketSpace, chargeOf, measure } from './bucket-space.js';
 import { hasObjects } from './key-walk.js';
 import { type Attributes, MetaSchema, type ObjectMeta, parseStored } from './object-meta.js';
@@ -18,7 +19,8 @@ import { forgetBelow, noteEntry } from './sorted-directory.js';
 /** It keeps its content when the object is replaced or deleted. The caller closes it. */
 export interface OpenObject {
   readonly meta: ObjectMeta;
-  readonly content: (signal: AbortSignal, start?: number, bytes?: number) => AsyncIterable<Buffer>;
+  /** Reading it fails with `DamagedObject` unless the file has what was written. */
+  readonly content: (signal: AbortSignal, start?: number, bytes?: number) => AsyncGenerator<Buffer>;
   close(): Promise<void>;
 }
 
@@ -26,6 +28,7 @@ export interface WriteOptions {
   readonly attributes?: Attributes;
   /** Default: the MD5 of the content. */
   readonly etag?: string;
+  readonly uploadId?: string;
   /** Default: now. */
   readonly modifiedAt?: Date;
   /** May refuse the write. It runs before the content is read, and again when no other change can come in between. */
@@ -106,8 +109,13 @@ export class ObjectStore {
         await handle.close();
         return undefined;
       }
-      const meta = stored?.size === stats.size ? stored : await this.inferMeta(path, file);
-      const content: OpenObject['content'] = (signal, start = 0, bytes = meta.size) => piecesOf(handle, start, bytes, signal);
+      // A crash of Incus can leave the metadata of the former content. This server's writes cannot.
+      const meta =
+        stored !== undefined && (stored.key !== undefined || stored.size === stats.size) ? stored : await this.inferMeta(key, file);
+      async function* content(signal: AbortSignal, start = 0, bytes = meta.size): AsyncGenerator<Buffer> {
+        if (stats.size !== meta.size) throw new DamagedObject(key, `its file has ${stats.size} bytes instead of ${meta.size}`);
+        yield* verifiedRange(key, meta, { start, bytes }, (at, count) => piecesOf(handle, at, count, signal));
+      }
       return { meta, content, close: () => handle.close() };
     } catch (error) {
       await handle.close();
@@ -130,9 +138,13 @@ export class ObjectStore {
     const replaced = await this.chargeAt(path);
     const release = this.space.reserve(charge, replaced);
     const stage = async (staged: string): Promise<ObjectMeta> => {
-      const md5 = await this.staging.write(staged, content);
+      const [md5, blocks] = [createHash('md5'), new BlockDigests(content.bytes)];
+      await this.staging.write(staged, content, [md5, blocks]);
       const modified = (options.modifiedAt ?? clock.now()).toISOString();
-      const meta = { ...options.attributes, etag: options.etag ?? md5, size: content.bytes, last_modified: modified, key };
+      const meta: ObjectMeta = {
+        ...{ ...options.attributes, etag: options.etag ?? md5.digest('hex'), size: content.bytes, last_modified: modified, key },
+        ...{ checksum: content.checksum?.(), blocks: blocks.end(), upload_id: options.uploadId },
+      };
       await this.staging.write(`${staged}${META}`, contentOf(JSON.stringify(meta)));
       await this.locks.run(CHANGES, async () => {
         await options.precondition?.();
@@ -253,10 +265,11 @@ export class ObjectStore {
   }
 
   /** For an object that Incus has converted from MinIO, or whose write it did not finish. */
-  private async inferMeta(path: string, { handle, stats }: PlainFile): Promise<ObjectMeta> {
-    const md5 = createHash('md5');
-    for await (const piece of piecesOf(handle, 0, stats.size, this.closing)) md5.update(piece);
-    const meta = { etag: md5.digest('hex'), size: stats.size, last_modified: stats.mtime.toISOString() };
+  private async inferMeta(key: string, { handle, stats }: PlainFile): Promise<ObjectMeta> {
+    const path = join(this.data, fileOf(key));
+    const [md5, blocks] = [createHash('md5'), new BlockDigests(stats.size)];
+    for await (const piece of piecesOf(handle, 0, stats.size, this.closing)) for (const digest of [md5, blocks]) digest.update(piece);
+    const meta = { etag: md5.digest('hex'), size: stats.size, last_modified: stats.mtime.toISOString(), key, blocks: blocks.end() };
     const save = async (staged: string): Promise<void> => {
       await this.staging.write(staged, contentOf(JSON.stringify(meta)));
       await this.locks.run(path, async () => {

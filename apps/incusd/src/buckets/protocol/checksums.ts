@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { type Checksum, crc32c, makeCrc32 } from '@incus/base/crc32.js';
 import { notInS3, S3Error } from './s3-error.js';
+import type { S3Request } from './s3-request.js';
 
 export interface Digest {
   update(bytes: Buffer): unknown;
@@ -62,38 +63,95 @@ export function digestFor(header: string): Digest {
   return create();
 }
 
-/** Verifies a checksum of an object that is joined from parts: that of its bytes, or the composite one of its parts' checksums. */
-export class JoinedChecksum {
-  private readonly whole: Digest;
-  private readonly composite: Digest;
-  private part: Digest | undefined;
+export const ALGORITHMS = ['crc32', 'crc32c', 'crc64nvme', 'sha1', 'sha256'] as const;
+export const CHECKSUM_TYPES = ['FULL_OBJECT', 'COMPOSITE'] as const;
+export type Algorithm = (typeof ALGORITHMS)[number];
+export type ChecksumType = (typeof CHECKSUM_TYPES)[number];
 
-  /** @param type `x-amz-checksum-type`, which not every client sends. @throws S3Error for an unknown algorithm */
+const HEADER = 'x-amz-checksum-';
+
+/** The checksum that clients get with an object or a part. */
+export interface ObjectChecksum {
+  readonly algorithm: Algorithm;
+  /** Base64. A composite one, which is made from the checksums of the parts, ends in a hyphen and their number. */
+  readonly value: string;
+}
+
+/** @param text The name of a header, or the value of `x-amz-checksum-algorithm`. @throws S3Error for an unknown algorithm */
+export function algorithmOf(text: string): Algorithm {
+  const algorithm = ALGORITHMS.find((one) => one === text.toLowerCase().replace(HEADER, ''));
+  if (algorithm === undefined) throw notInS3(`the checksum ${text}`);
+  return algorithm;
+}
+
+/** The algorithm with which the client wants the server to compute a checksum. @throws S3Error */
+export function requestedAlgorithm({ headers }: Pick<S3Request, 'headers'>): Algorithm | undefined {
+  const text = headers.get(`${HEADER}algorithm`);
+  return text ? algorithmOf(text) : undefined;
+}
+
+/** @throws S3Error */
+export function requestedType({ headers }: Pick<S3Request, 'headers'>): ChecksumType | undefined {
+  const text = headers.get(`${HEADER}type`);
+  const type = CHECKSUM_TYPES.find((one) => one === text?.toUpperCase());
+  if (text && type === undefined) throw new S3Error('InvalidRequest', 'x-amz-checksum-type must be FULL_OBJECT or COMPOSITE');
+  return type;
+}
+
+export const digestOf = (algorithm: Algorithm): Digest => digestFor(`${HEADER}${algorithm}`);
+export const typeOf = ({ value }: ObjectChecksum): ChecksumType => (value.includes('-') ? 'COMPOSITE' : 'FULL_OBJECT');
+export const fieldOf = (algorithm: Algorithm): string => `Checksum${algorithm.toUpperCase()}`;
+
+export const partHeaders = (checksum: ObjectChecksum | undefined): Record<string, string> =>
+  checksum === undefined ? {} : { [`${HEADER}${checksum.algorithm}`]: checksum.value };
+export const objectHeaders = (checksum: ObjectChecksum | undefined): Record<string, string> =>
+  checksum === undefined ? {} : { ...partHeaders(checksum), [`${HEADER}type`]: typeOf(checksum) };
+export const partFields = (checksum: ObjectChecksum | undefined): Record<string, string> =>
+  checksum === undefined ? {} : { [fieldOf(checksum.algorithm)]: checksum.value };
+export const objectFields = (checksum: ObjectChecksum | undefined): Record<string, string> =>
+  checksum === undefined ? {} : { ...partFields(checksum), ChecksumType: typeOf(checksum) };
+
+/** Computes the checksum of an object that is joined from parts: that of its bytes, or the composite one of its parts' checksums. */
+export class JoinedChecksum {
+  private readonly whole: Digest | undefined;
+  private readonly composite: Digest | undefined;
+  private part: Digest | undefined;
+  private count = 0;
+
+  /** @param type Not every client says it. Then it is the one that gives `expected`. */
   constructor(
-    private readonly header: string,
-    private readonly expected: string,
-    type: string | undefined,
+    private readonly algorithm: Algorithm,
+    type: ChecksumType | undefined,
+    private readonly expected?: string,
   ) {
-    [this.whole, this.composite] = [digestFor(header), digestFor(header)];
-    if (type !== 'FULL_OBJECT') this.part = digestFor(header);
+    if (type !== 'COMPOSITE') this.whole = digestOf(algorithm);
+    if (type !== 'FULL_OBJECT') [this.composite, this.part] = [digestOf(algorithm), digestOf(algorithm)];
   }
 
   update(bytes: Buffer): void {
-    this.whole.update(bytes);
+    this.whole?.update(bytes);
     this.part?.update(bytes);
   }
 
   endPart(): void {
+    this.count++;
     if (this.part === undefined) return;
-    this.composite.update(this.part.digest());
-    this.part = digestFor(this.header);
+    this.composite?.update(this.part.digest());
+    this.part = digestOf(this.algorithm);
   }
 
-  /** @throws S3Error */
-  verify(): void {
-    const digests = this.part === undefined ? [this.whole] : [this.whole, this.composite];
-    // A composite checksum may end in the number of parts.
-    if (!digests.some((one) => one.digest().toString('base64') === this.expected.replace(/-\d+$/, '')))
-      throw new S3Error('BadDigest', `The object does not match ${this.header}`);
+  /** Call it once. @throws S3Error */
+  end(): ObjectChecksum {
+    const { algorithm, expected } = this;
+    const values = [
+      this.whole?.digest().toString('base64'),
+      this.composite && `${this.composite.digest().toString('base64')}-${this.count}`,
+    ];
+    // Some clients leave out the number of parts.
+    const value = values.find(
+      (one) => one !== undefined && (expected === undefined || [expected, `${expected}-${this.count}`].includes(one)),
+    );
+    if (value === undefined) throw new S3Error('BadDigest', `The object does not match ${HEADER}${algorithm}`);
+    return { algorithm, value };
   }
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { decodeChunks } from './aws-chunked.js';
-import { digestFor, isChecksumHeader } from './checksums.js';
+import { algorithmOf, digestFor, isChecksumHeader, type ObjectChecksum } from './checksums.js';
 import { notInS3, S3Error } from './s3-error.js';
 import { type S3Request, wholeNumber } from './s3-request.js';
 import { type Proof, UNSIGNED } from './signature.js';
@@ -10,6 +10,8 @@ export interface Payload {
   /** Undefined: the client did not announce the length. */
   readonly bytes: number | undefined;
   readonly chunks: AsyncIterable<Buffer>;
+  /** Set if the client sends a checksum. Its value may come after the body. */
+  readonly checksum?: (() => ObjectChecksum) | undefined;
 }
 
 const CHUNKED = /^STREAMING-(AWS4-HMAC-SHA256-PAYLOAD(-TRAILER)?|UNSIGNED-PAYLOAD-TRAILER)$/;
@@ -26,9 +28,12 @@ export function payloadOf({ headers }: Pick<S3Request, 'headers'>, proof: Proof,
   const announced = (headers.get('x-amz-trailer') ?? '').split(',').map((name) => name.trim().toLowerCase());
   const names = new Set([...headers.keys(), ...announced].filter(isChecksumHeader));
   const digests = [...names].map((name) => ({ name, digest: digestFor(name) }));
+  const trailers = new Map<string, string>();
+  const kept = [...names].find((name) => name !== 'content-md5');
+  const checksum =
+    kept === undefined ? undefined : () => ({ algorithm: algorithmOf(kept), value: headers.get(kept) ?? trailers.get(kept) ?? '' });
 
   async function* chunks(): AsyncGenerator<Buffer> {
-    const trailers = new Map<string, string>();
     const hash = createHash('sha256');
     const verify = proof.payload.includes('UNSIGNED') ? undefined : proof.verifyNext;
     for await (const chunk of isChunked ? decodeChunks(body, verify, trailers) : body) {
@@ -42,5 +47,5 @@ export function payloadOf({ headers }: Pick<S3Request, 'headers'>, proof: Proof,
       if (digest.digest().toString('base64') !== (headers.get(name) ?? trailers.get(name)))
         throw new S3Error('BadDigest', `The body does not match ${name}`);
   }
-  return { bytes: length === undefined ? undefined : wholeNumber(lengthHeader, length), chunks: chunks() };
+  return { bytes: length === undefined ? undefined : wholeNumber(lengthHeader, length), chunks: chunks(), checksum };
 }

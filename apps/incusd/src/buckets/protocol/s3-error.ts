@@ -1,4 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
 
 const STATUS = {
   AccessDenied: 403,
@@ -44,6 +45,13 @@ export class S3Error extends Fault {
   ) {
     super(STATUS[code] === 503 ? 'unavailable' : 'invalid', message);
     this.status = STATUS[code];
+  }
+}
+
+/** The file of an object no longer has what was written. */
+export class DamagedObject extends S3Error {
+  constructor(key: string, how: string) {
+    super('InternalError', `The object ${quote(key)} is damaged: ${how}. Upload it again, or delete it`);
   }
 }
 

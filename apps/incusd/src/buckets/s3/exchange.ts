@@ -55,8 +55,8 @@ export async function patiently<T>(response: ServerResponse, work: Promise<T>): 
 }
 
 /** The length must be known in advance, because it is reserved in the bucket. @throws S3Error */
-export function sized({ bytes, chunks }: Payload): Content {
+export function sized({ bytes, chunks, checksum }: Payload): Content {
   if (bytes === undefined) throw new S3Error('MissingContentLength', 'The request needs a Content-Length');
   if (bytes > CONTENT_BYTES_MAX) throw new S3Error('EntityTooLarge', 'One request may write 5 GiB. Use a multipart upload');
-  return { bytes, chunks };
+  return { bytes, chunks, checksum };
 }

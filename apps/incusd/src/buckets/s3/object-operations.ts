@@ -1,7 +1,9 @@
 import { pipeline } from 'node:stream/promises';
 import { attributesFrom, attributesOf, type ObjectMeta, STORED_HEADERS, USER_META } from '../objects/object-meta.js';
 import { keyError, requireNewKey } from '../objects/object-names.js';
+import { withChecksum } from '../objects/object-staging.js';
 import type { OpenObject } from '../objects/object-store.js';
+import { objectFields, objectHeaders, requestedAlgorithm } from '../protocol/checksums.js';
 import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { bytesOf, cut, decoded, type S3Request, textOf } from '../protocol/s3-request.js';
 import { childrenOf, childText, readXml, type XmlFields } from '../protocol/xml.js';
@@ -44,10 +46,16 @@ export const getObject = (exchange: Exchange): Promise<void> =>
     const range = isResumable ? rangeOf(request.headers.get('range') ?? '', meta.size) : undefined;
     const { start, bytes } = range ?? { start: 0, bytes: meta.size };
     const part = range === undefined ? {} : { 'content-range': `bytes ${start}-${start + bytes - 1}/${meta.size}` };
-    response.writeHead(range === undefined ? 200 : 206, { ...headersOf(request, meta), ...version, ...part, 'content-length': bytes });
-    if (request.method === 'HEAD') return void response.end();
+    const wantsChecksum = bytes === meta.size && request.headers.get('x-amz-checksum-mode')?.toUpperCase() === 'ENABLED';
+    const headers = { ...headersOf(request, meta), ...version, ...part, ...objectHeaders(wantsChecksum ? meta.checksum : undefined) };
+    const pieces = content(signal, start, bytes);
+    // Damage at the beginning can still be answered with an error. Later, the connection ends early.
+    const first = request.method === 'HEAD' ? undefined : await pieces.next();
+    response.writeHead(range === undefined ? 200 : 206, { ...headers, 'content-length': bytes });
+    if (first === undefined || first.done === true) return void response.end();
     try {
-      await pipeline(content(signal, start, bytes), response, { signal });
+      response.write(first.value);
+      await pipeline(pieces, response, { signal });
     } catch (error) {
       response.destroy();
       throw error;
@@ -78,16 +86,21 @@ export async function putObject(exchange: Exchange): Promise<void> {
   const precondition = writeCondition(exchange);
   if (!request.headers.has('x-amz-copy-source')) {
     const meta = await store.write(request.key, sized(exchange.payload()), { attributes: attributesFrom(request), precondition });
-    return void response.writeHead(200, { etag: quoted(meta), 'content-length': 0 }).end();
+    return void response.writeHead(200, { etag: quoted(meta), ...objectHeaders(meta.checksum), 'content-length': 0 }).end();
   }
   const directive = request.headers.get('x-amz-metadata-directive')?.toUpperCase() ?? 'COPY';
   if (directive !== 'COPY' && directive !== 'REPLACE') throw new S3Error('InvalidArgument', 'Unknown x-amz-metadata-directive');
   const meta = await withCopySource(exchange, (source) => {
     const attributes = directive === 'COPY' ? attributesOf(source.meta) : attributesFrom(request);
-    const content = sized({ bytes: source.meta.size, chunks: source.content(signal) });
+    const algorithm = requestedAlgorithm(request) ?? source.meta.checksum?.algorithm;
+    const content = withChecksum(sized({ bytes: source.meta.size, chunks: source.content(signal) }), algorithm);
     return patiently(response, store.write(request.key, content, { attributes, precondition }));
   });
-  sendResult(response, 'CopyObjectResult', { LastModified: isoTime(meta.last_modified), ETag: quoted(meta) });
+  sendResult(response, 'CopyObjectResult', {
+    LastModified: isoTime(meta.last_modified),
+    ETag: quoted(meta),
+    ...objectFields(meta.checksum),
+  });
 }
 
 export async function deleteObject(exchange: Exchange): Promise<void> {

@@ -12,7 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { OpenBuckets } from '../core/open-buckets.js';
 import { payloadOf } from '../protocol/payload.js';
-import { S3Error } from '../protocol/s3-error.js';
+import { DamagedObject, S3Error } from '../protocol/s3-error.js';
 import { parseRequest, type S3Request } from '../protocol/s3-request.js';
 import { claimOf, type Proof, withoutSignature } from '../protocol/signature.js';
 import { ownerOf, sendError, sendResult } from './exchange.js';
@@ -111,7 +111,15 @@ export class S3Requests {
         payload: (headers = request.headers) => payloadOf({ headers }, proof, body),
       });
     });
-    await run.finally(() => socket.off('close', abort));
+    try {
+      await run;
+    } catch (error) {
+      if (error instanceof DamagedObject)
+        this.log.error({ bucket: bucket.name, project: bucket.project, reason: error.message }, 'refused to serve a damaged object');
+      throw error;
+    } finally {
+      socket.off('close', abort);
+    }
   }
 
   /** The answer does not reveal whether a bucket of a different tenant exists. @throws S3Error */

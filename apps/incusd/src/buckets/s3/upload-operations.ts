@@ -1,7 +1,17 @@
 import { attributesFrom } from '../objects/object-meta.js';
 import { type Expected, MultipartUploads, PARTS_MAX, type Upload } from '../objects/multipart-uploads.js';
 import { requireNewKey } from '../objects/object-names.js';
-import { isChecksumHeader, JoinedChecksum } from '../protocol/checksums.js';
+import {
+  ALGORITHMS,
+  algorithmOf,
+  fieldOf,
+  isChecksumHeader,
+  objectFields,
+  partFields,
+  partHeaders,
+  requestedAlgorithm,
+  requestedType,
+} from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { type S3Request, wholeNumber } from '../protocol/s3-request.js';
 import { childrenOf, childText, readXml } from '../protocol/xml.js';
@@ -20,7 +30,11 @@ function partNumber(text = ''): number {
 
 export async function beginUpload({ request, response, store }: Exchange): Promise<void> {
   requireNewKey(request.key);
-  const id = await new MultipartUploads(store).begin(request.key, attributesFrom(request));
+  const algorithm = requestedAlgorithm(request);
+  const checksum = algorithm && { algorithm, type: requestedType(request) ?? (algorithm === 'crc64nvme' ? 'FULL_OBJECT' : 'COMPOSITE') };
+  const id = await new MultipartUploads(store).begin(request.key, attributesFrom(request), checksum);
+  if (checksum !== undefined)
+    response.setHeader('x-amz-checksum-algorithm', checksum.algorithm.toUpperCase()).setHeader('x-amz-checksum-type', checksum.type);
   sendResult(response, 'InitiateMultipartUploadResult', { Bucket: request.bucket, Key: request.key, UploadId: id });
 }
 
@@ -29,7 +43,7 @@ export async function putPart(exchange: Exchange): Promise<void> {
   const [uploads, number] = [new MultipartUploads(store), partNumber(request.query.get('partNumber'))];
   if (!request.headers.has('x-amz-copy-source')) {
     const meta = await uploads.writePart(uploadOf(request), number, sized(exchange.payload()));
-    return void response.writeHead(200, { etag: quoted(meta), 'content-length': 0 }).end();
+    return void response.writeHead(200, { etag: quoted(meta), ...partHeaders(meta.checksum), 'content-length': 0 }).end();
   }
   const meta = await withCopySource(exchange, ({ meta: { size }, content }) => {
     const header = request.headers.get('x-amz-copy-source-range');
@@ -38,15 +52,17 @@ export async function putPart(exchange: Exchange): Promise<void> {
     const part = sized({ bytes: range.bytes, chunks: content(signal, range.start, range.bytes) });
     return patiently(response, uploads.writePart(uploadOf(request), number, part));
   });
-  sendResult(response, 'CopyPartResult', { LastModified: isoTime(meta.last_modified), ETag: quoted(meta) });
+  sendResult(response, 'CopyPartResult', { LastModified: isoTime(meta.last_modified), ETag: quoted(meta), ...partFields(meta.checksum) });
 }
 
-function expectedBy({ headers }: S3Request): Expected {
+function expectedBy(request: S3Request): Expected {
+  const { headers } = request;
   const size = headers.get('x-amz-mp-object-size');
-  const checksums = [...headers]
+  const [checksum, second] = [...headers]
     .filter(([name]) => name !== 'content-md5' && isChecksumHeader(name))
-    .map(([name, value]) => new JoinedChecksum(name, value, headers.get('x-amz-checksum-type')));
-  return { bytes: size === undefined ? undefined : wholeNumber('x-amz-mp-object-size', size), checksums };
+    .map(([name, value]) => ({ algorithm: algorithmOf(name), value }));
+  if (second !== undefined) throw new S3Error('InvalidRequest', 'An object can have only one x-amz-checksum header');
+  return { bytes: size === undefined ? undefined : wholeNumber('x-amz-mp-object-size', size), checksum, type: requestedType(request) };
 }
 
 export async function completeUpload(exchange: Exchange): Promise<void> {
@@ -57,11 +73,19 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   const parts = childrenOf(await readXml(exchange.payload(headers).chunks, 'CompleteMultipartUpload'), 'Part').map((part) => ({
     number: partNumber(childText(part, 'PartNumber')?.trim()),
     etag: (childText(part, 'ETag') ?? '').trim().replaceAll('"', ''),
+    checksum: ALGORITHMS.map((algorithm) => ({ algorithm, value: childText(part, fieldOf(algorithm))?.trim() ?? '' })).find(
+      ({ value }) => value !== '',
+    ),
   }));
   if (parts.length === 0) throw new S3Error('MalformedXML', 'The upload needs at least one part');
   const joining = new MultipartUploads(store).complete(uploadOf(request), parts, writeCondition(exchange), signal, expectedBy(request));
   const meta = await patiently(response, joining);
-  sendResult(response, 'CompleteMultipartUploadResult', { Bucket: request.bucket, Key: request.key, ETag: quoted(meta) });
+  sendResult(response, 'CompleteMultipartUploadResult', {
+    Bucket: request.bucket,
+    Key: request.key,
+    ETag: quoted(meta),
+    ...objectFields(meta.checksum),
+  });
 }
 
 export async function abortUpload({ request, response, store }: Exchange): Promise<void> {
@@ -82,6 +106,7 @@ export async function listParts({ request, response, store }: Exchange): Promise
       LastModified: isoTime(part.last_modified),
       ETag: quoted(part),
       Size: part.size,
+      ...partFields(part.checksum),
     })),
   });
 }
