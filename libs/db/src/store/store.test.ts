@@ -40,6 +40,14 @@ test('a committed transaction is seen by the next read, a failed one by nobody',
   expect(await names()).toEqual(['default', 'web']);
 });
 
+test('the result of a JSON function is refused, and does not end the store', async () => {
+  await expect(store.transaction(async (tx) => void tx.run("UPDATE profiles SET description = json_array('a')"))).rejects.toThrow(
+    'JSON function',
+  );
+  await insert('web');
+  expect(await names()).toEqual(['default', 'web']);
+});
+
 test('watchers hear of each commit once, in order, with rows deleted by cascade', async () => {
   const heard: Commit[] = [];
   const id = await insert('web');

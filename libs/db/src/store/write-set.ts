@@ -145,6 +145,8 @@ const packOutcome = ({ changes, events }: Outcome): unknown => [
 function packRow(row: CapturedChange['before']): CapturedChange['before'] | null {
   for (const cell of Object.values(row ?? {})) {
     if (typeof cell === 'number' && !Number.isSafeInteger(cell)) throw invalid('Numbers in the database are whole and below 2^53');
+    // The capture takes the result of a JSON function for JSON, and no member could read such an entry.
+    if (typeof cell === 'object' && cell !== null) throw invalid("Append || '' to the result of a JSON function before you store it");
   }
   return row ?? null;
 }
