@@ -1,6 +1,6 @@
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import type { Operation } from '@incus/api/server/operation.js';
-import { ApiError, OperationError } from './api-error.js';
+import { ApiError, ConnectError, OperationError } from './api-error.js';
 import type { EventStream } from './event-stream.js';
 import type { CallOptions, Query, Versioned } from './calls.js';
 import { path } from './calls.js';
@@ -62,6 +62,8 @@ export class RunningOperation {
     try {
       this.latest = (await this.client.get<Operation>(path`/1.0/operations/${this.id}/wait`, { query: { timeout: -1 }, signal })).value;
     } catch (error) {
+      if (error instanceof ConnectError && !error.message.includes('may have succeeded'))
+        throw new ConnectError(`${error.message}. The operation had begun, and may have succeeded`, { cause: error });
       if (!(error instanceof ApiError)) throw error;
       // A failure is answered by its text alone. What else there is to know about it (the exit code of a command) can
       // be had for a few seconds more.
