@@ -55,6 +55,7 @@ export const instanceSourceFields = {
   refresh: flag,
   refresh_exclude_older: flag,
   x_refresh_config: flag,
+  x_generation: text,
   project: text,
   allow_inconsistent: flag,
 } satisfies Shape<InstanceSource>;

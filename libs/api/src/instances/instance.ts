@@ -94,6 +94,8 @@ export interface InstanceSource {
   refresh_exclude_older?: boolean;
   /** A refresh also gives the instance the keys, devices and profiles of this request, in the same change as its files. */
   x_refresh_config?: boolean;
+  /** Of a copy: the `volatile.uuid.generation` of the source whose configuration the request has. The copy fails if that has changed. */
+  x_generation?: string;
   project?: string;
   allow_inconsistent: boolean;
 }

@@ -1,7 +1,9 @@
 import { StatusCode } from '@incus/api/values/envelope.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { GENERATION_KEY, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
 import type { Instance, InstancePut } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
+import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
@@ -112,7 +114,11 @@ export async function copyInstance(cli: Cli, sourceArgument: string, targetArgum
   };
   try {
     if (isSnapshot(from.name)) await fromSnapshot(copying);
-    else await fromInstance(cli, copying);
+    else
+      await fromInstance(cli, copying).catch((error: unknown) => {
+        if (!messageOf(error).includes(SOURCE_REPLACED)) throw error;
+        return fromInstance(cli, copying);
+      });
   } finally {
     progress.done();
   }
@@ -210,7 +216,9 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
   };
   const bodyWith = (more: object): object => ({ ...put, type: instance.type, source: { ...common, ...more } });
   if (await copiesByItself(copying, instance.location)) {
-    await runOperation(target, progress, { method: 'POST', url: '/1.0/instances', body: bodyWith(localSource(copying, instance.name)) });
+    const generation = (await target.hasExtension('x_refresh_config')) ? { x_generation: instance.config[GENERATION_KEY] } : {};
+    const body = bodyWith({ ...localSource(copying, instance.name), ...generation });
+    await runOperation(target, progress, { method: 'POST', url: '/1.0/instances', body });
   } else {
     await migrate({
       mode: options.mode,

@@ -14,7 +14,7 @@ import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { rootDisk } from '../../core/device-selectors.js';
 import { snapshotDevices } from '../../placement/relocation-plan.js';
 import { InstanceRefresh } from '../refresh/instance-refresh.service.js';
-import { copiesSnapshots, type CopySource, findSource, sourceNameOf } from './copy-source.js';
+import { copiesSnapshots, type CopySource, findSource, requireSameSource, sourceNameOf } from './copy-source.js';
 import { VolumeCopier } from './volume-copier.js';
 import { resourcesOf } from '../../core/instance-resources.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
@@ -48,9 +48,11 @@ export class CopyRefresh {
       project: existing.project,
       resources: resourcesOf(existing),
       run: (_operation, signal) =>
-        this.withLocks(source.instance.id, existing.id, () =>
-          this.carryOut(caller, post, existing.id, this.copier.current(source), signal),
-        ),
+        this.withLocks(source.instance.id, existing.id, () => {
+          const current = this.copier.current(source);
+          requireSameSource(post, source, current);
+          return this.carryOut(caller, post, existing.id, current, signal);
+        }),
     });
   }
 

@@ -1,3 +1,5 @@
+import { conflict } from '@incus/base/fault.js';
+import { GENERATION_KEY, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
@@ -44,3 +46,9 @@ export const copiedConfig = (config: ConfigMap): ConfigMap =>
         ['volatile.base_image', 'volatile.last_state.idmap', APPLICATION_KEY, IMAGE_CONFIG_KEY].includes(key),
     ),
   );
+
+/** @param post Its configuration may come from an earlier look at the source than `before`. @throws Fault `conflict` */
+export function requireSameSource(post: InstancesPost, before: CopySource, now: CopySource): void {
+  const generation = post.source.x_generation || before.instance.config[GENERATION_KEY];
+  if (now.snapshot === undefined && now.instance.config[GENERATION_KEY] !== generation) throw conflict(SOURCE_REPLACED);
+}

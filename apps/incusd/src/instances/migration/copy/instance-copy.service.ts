@@ -14,7 +14,7 @@ import { NewInstanceWriter } from '../../create/new-instance-writer.js';
 import { snapshotDevices } from '../../placement/relocation-plan.js';
 import { type CopyPlan, CopyPlanner } from './copy-planner.js';
 import { CopyRefresh } from './copy-refresh.service.js';
-import { copiesSnapshots, sourceNameOf } from './copy-source.js';
+import { copiesSnapshots, requireSameSource, sourceNameOf } from './copy-source.js';
 import { VolumeCopier } from './volume-copier.js';
 
 /** `POST /1.0/instances` with a source of type `copy`: from an instance of this member or from one of its snapshots. */
@@ -59,6 +59,7 @@ export class InstanceCopyService {
   private async carryOut(caller: Caller, post: InstancesPost, plan: CopyPlan, signal: AbortSignal): Promise<void> {
     const { instance, volume, nics } = plan;
     const source = this.copier.current(plan.source);
+    requireSameSource(post, plan.source, source);
     const snapshots = copiesSnapshots(post, source) ? this.copier.snapshotsOf(source) : [];
     const what = { source, snapshots: snapshots.map(({ name }) => name), allowInconsistent: post.source.allow_inconsistent };
     const places = { before: source.instance.devices, after: instance.devices };

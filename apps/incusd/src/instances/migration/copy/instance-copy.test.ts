@@ -60,6 +60,11 @@ test('a copy of a snapshot has the files and configuration of that snapshot', as
   expect(await slice.ok('GET', '/1.0/instances/old/snapshots')).toEqual([]);
 });
 
+test('a copy is refused if its configuration is that of the source before a restore', async () => {
+  expect(await slice.outcome(await copy('mixed', { x_generation: 'earlier' }))).toContain('was restored, rebuilt or refreshed');
+  await done(copy('mixed', { x_generation: (await instance('c1')).config['volatile.uuid.generation'] }));
+});
+
 test('values in the request override those of the source', async () => {
   const devices = { root: { type: 'disk', path: '/', pool: 'other' } };
   await done(copy('mine', {}, { config: { 'user.b': 'x' }, devices, description: 'd', profiles: [], ephemeral: true, start: true }));

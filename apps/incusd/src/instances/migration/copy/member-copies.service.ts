@@ -12,7 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
 import type { Operation } from '../../../operations/operation.js';
 import { StoreOf } from '../../../store.port.js';
 import { MigrationSinkService } from '../server/migration-sink.service.js';
-import { copiedConfig, findSource, sourceNameOf } from './copy-source.js';
+import { copiedConfig, findSource, requireSameSource, sourceNameOf } from './copy-source.js';
 
 /** The source answers as soon as it has looked the instance up. */
 const ANSWER_MS = 30_000;
@@ -77,6 +77,8 @@ export class MemberCopies {
       },
     };
     try {
+      // From here on the source's member checks that itself.
+      requireSameSource(post, found, await this.store.read((view) => findSource(view, source)));
       return await this.sinks.begin(caller, arrival, found.snapshot === undefined ? known : { ...known, outdated: from.devices });
     } catch (error) {
       // Otherwise the source waits for a connection until its timeout.

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
+import { conflict, Fault } from '@incus/base/fault.js';
+import { GENERATION_KEY, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
 import type { InstancePostTarget } from '@incus/api/instances/instance-migration.js';
 import { CRIU_NONE } from '@incus/drivers/storage/transport/migration-messages.js';
 import { isStream } from '@incus/drivers/storage/transport/volume-transfer.js';
@@ -60,11 +61,15 @@ export class MigrationSourceService {
       dialled: options.target === undefined ? undefined : dialledOperation(options.target),
       isLive,
       send: (peer, running, signal) =>
-        this.runtime.exclusive(instance.id, isLive ? 'move' : 'snapshot', () =>
-          isLive
-            ? this.sendLive(this.offers.current(sent), options, peer, running, signal)
-            : this.send(caller, this.offers.current(sent), options, peer, running, signal),
-        ),
+        this.runtime.exclusive(instance.id, isLive ? 'move' : 'snapshot', () => {
+          const current = this.offers.current(sent);
+          // The receiver has its configuration from before this request.
+          if (snapshot === undefined && current.instance.config[GENERATION_KEY] !== instance.config[GENERATION_KEY])
+            throw conflict(SOURCE_REPLACED);
+          return isLive
+            ? this.sendLive(current, options, peer, running, signal)
+            : this.send(caller, current, options, peer, running, signal);
+        }),
     });
   }
 
