@@ -10,6 +10,7 @@ import type { Caller } from '../../../access/caller.js';
 import type { MemberRequest } from '../../../member/member-client.js';
 import { type Peers, PeersOf } from '../../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { Retries } from '../../../retries.js';
 import { StoreOf } from '../../../store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { PLAIN_START } from '../../lifecycle/power-actions.js';
@@ -18,12 +19,18 @@ import { MoveRestarts } from './move-restarts.js';
 
 /** The target's start may include a snapshot. */
 const START_MS = 600_000;
+const LATE_START_PAUSE_MS = 5_000;
+
+const isUnanswered = (error: unknown): boolean => error instanceof Fault && ['unavailable', 'unknown-outcome'].includes(error.kind);
 
 type WayBack = Pick<InstancePost, 'refresh'>;
 
 /** Completes a move on the new member: starts the instance, or moves it back if it does not start there, and deletes unwanted snapshots. */
 @Injectable()
 export class TargetStart {
+  /** Only a start that was not answered is repeated. The target logs the error of any other. */
+  private readonly lateStarts = new Retries<number>(() => undefined);
+
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
@@ -42,6 +49,7 @@ export class TargetStart {
     wayBack: WayBack = {},
   ): Promise<void> {
     await this.startThere(caller, before.id, target).catch(async (error: unknown) => {
+      if (isUnanswered(error)) throw this.startLater(before.id, target, error);
       await this.takeBack(caller, before, target, signal, wayBack).catch((cause: unknown) => {
         throw new Fault('internal', `${messageOf(error)}. Moving it back also failed: ${messageOf(cause)}`, {}, { cause });
       });
@@ -68,6 +76,21 @@ export class TargetStart {
     await this.askFor(target, { method: 'PUT', path: pathOf(instance, '/state'), body: PLAIN_START }, caller).catch((error: unknown) => {
       throw faultFrom(`The instance does not start on cluster member "${target.name}"`, error);
     });
+  }
+
+  /** A member that does not answer cannot give the instance back either. @returns What to tell the caller. */
+  private startLater(id: number, target: NodeRecord, cause: unknown): Fault {
+    const read = (): InstanceRecord | undefined => this.store.readNow((view) => findInstanceById(view, id));
+    const lastUsedAt = read()?.lastUsedAt;
+    const start = async (): Promise<void> => {
+      const now = read();
+      // It has been started, stopped or moved since.
+      if (now?.nodeId !== target.id || now.lastUsedAt !== lastUsedAt || now.config['volatile.last_state.power'] !== 'RUNNING') return;
+      await this.startThere(undefined, id, target).catch((error: unknown) => (isUnanswered(error) ? Promise.reject(error) : undefined));
+    };
+    this.lateStarts.later(id, start, LATE_START_PAUSE_MS);
+    const message = `The move is saved but not in effect: the instance starts when member "${target.name}" answers again`;
+    return new Fault('unknown-outcome', `${message}. ${messageOf(cause)}`, {}, { cause });
   }
 
   /** Moves the instance back, restores its configuration and starts it here. */
