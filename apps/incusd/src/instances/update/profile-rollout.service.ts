@@ -2,7 +2,7 @@ import { setImmediate as yielded } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
-import { messageOf } from '@incus/base/fault.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -87,20 +87,27 @@ export class ProfileRollout {
   /** An offline member is skipped: its instances read the new profile at their next start. */
   private async applyOnPeer(caller: Caller, nodeId: number, former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
     const node = this.peers.find(nodeId);
-    if (node === undefined || !this.peers.isReachable(node)) {
+    const skip = (): string[] => {
       this.log.warn(
         { member: node?.name, profile: former.name },
         'instances of an offline member get a changed profile at their next start',
       );
       caller.warn?.(`Member ${quote(node?.name ?? '')} is offline. Its instances get the changed profile at their next start`);
       return [];
-    }
+    };
+    if (node === undefined || !this.peers.isReachable(node)) return skip();
     const body = { profile: former, ids: users.map((user) => user.id) };
-    return this.peers
-      .call(node, 'followProfile', body, { timeoutMs: FOLLOW_MS })
-      .catch((error: unknown) => [` - Member: ${node.name}: ${messageOf(error)}\n`]);
+    return (
+      this.peers
+        .call(node, 'followProfile', body, { timeoutMs: FOLLOW_MS })
+        // A member that has just died refuses connections for a second or two before its heartbeat is missed.
+        .catch((error: unknown) => (isUndelivered(error) ? skip() : [` - Member: ${node.name}: ${messageOf(error)}\n`]))
+    );
   }
 }
+
+/** Errors that a member has answered have no `cause`. */
+const isUndelivered = (error: unknown): boolean => error instanceof Fault && error.kind === 'unavailable' && error.cause !== undefined;
 
 /** The instance as it is, or was, with that content of one of its profiles. */
 export function withProfile(instance: InstanceRecord, content: ProfileContent): InstanceRecord {
