@@ -59,11 +59,12 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
     ...['acls', 'address-sets', 'integrations', 'zones'].map((kind) => `* /1.0/network-${kind}*`),
     ...['forwards', 'load-balancers', 'peers'].map((kind) => `* /1.0/networks/{name}/${kind}*`),
   ],
-  'They change nothing': ['POST /1.0/x-plans/placement*', 'POST /1.0/*/x-plan', `POST ${REPOSITORY}/verify`],
+  'They change nothing': ['POST /1.0/x-verify', 'POST /1.0/x-plans/placement*', 'POST /1.0/*/x-plan', `POST ${REPOSITORY}/verify`],
   'The model keeps only the latest backup of each name': [`DELETE ${REPOSITORY}/backups/{id}`, `POST ${REPOSITORY}/prune`],
   'The model has three members with fixed names and no groups': ['POST /1.0/cluster/members/{name}', '* /1.0/cluster/groups*'],
   'The other members overrule a wrong clock, so there is none to accept': ['POST /1.0/x-clock/accept'],
   'Notification targets refer to no object': ['* /1.0/x-notification-targets*'],
+  'It is an evacuation, a reboot and a restore, which the operator does itself': ['* /1.0/x-reboot'],
   'They need a lost cluster or a second version': ['* /1.0/x-backup-recovery*', '* /1.0/x-upgrade/*'],
   'Operations end before the operator could name them; a kill interrupts them instead': ['DELETE /1.0/operations/{id}'],
 };

@@ -139,7 +139,6 @@ test.each(Object.entries(FAULTS).map(([name, fault], index) => [name, fault, `c$
     incus(`delete --force ${instance}`);
     const isBack = (): boolean => !incus('cluster show m2').includes('status: Offline');
     await until(isBack, 20_000, 'the member to be back', 500);
-    if (incus('cluster show m2').includes('status: Evacuated')) incus('cluster restore m2 --force');
   },
 );
 

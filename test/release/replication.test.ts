@@ -168,8 +168,6 @@ test('without a lease, a failover from a silent member is refused; with one it w
   await pair.untilCurrent('killed');
   expect([...pair.doubles]).toEqual([]);
   pair.ok('delete', '--force', 'killed');
-  // Healing may have noticed the loss before the member came back.
-  if (pair.ok('cluster', 'show', 'm1').includes('status: Evacuated')) pair.ok('cluster', 'restore', 'm1', '--force');
 });
 
 test('a full pool keeps the previous copy, and is reported until there is space again', async () => {

@@ -9,6 +9,7 @@
  * `--backups` backs up to a restic repository, and restores from it.
  * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net, and `--apparmor` runs instances under their AppArmor profiles.
  * `--two-hosts` runs a cluster on `lvmcluster` in two machines with one disk.
+ * `--watchdog` lets the fence hold the kernel's software watchdog.
  * `--docker` runs Docker in a container, with AppArmor and only cgroup 2.
  *
  * `npm run test:networks`: the installed daemon with networks for which the host's kernel may lack modules.
@@ -38,6 +39,7 @@ import {
   takeoverInMachine,
   tourInMachine,
   vsockInMachine,
+  watchdogInMachine,
   zfsPeersInMachine,
 } from './tour.mjs';
 import { twoHosts } from './two-hosts.mjs';
@@ -76,6 +78,7 @@ const { values, positionals } = parseArgs({
     'two-hosts': { type: 'boolean' },
     docker: { type: 'boolean' },
     vsock: { type: 'boolean' },
+    watchdog: { type: 'boolean' },
     exchange: { type: 'boolean' },
     takeover: { type: 'string' },
     'zfs-peers': { type: 'boolean' },
@@ -104,6 +107,7 @@ if (values.speed) {
 if (values.apparmor) process.exit((await apparmorInMachine(positionals)) ? 0 : 1);
 if (values['two-hosts']) process.exit((await twoHosts(positionals)) ? 0 : 1);
 if (values.docker) process.exit((await dockerInMachine()) ? 0 : 1);
+if (values.watchdog) process.exit((await watchdogInMachine()) ? 0 : 1);
 if (values.vsock) process.exit((await vsockInMachine()) ? 0 : 1);
 if (values.hardware) process.exit((await hardwareInMachine()) ? 0 : 1);
 

@@ -143,6 +143,9 @@ export async function vsockInMachine() {
   }
 }
 
+/** The watchdog is tested only in a machine: a mistake resets the host. */
+export const watchdogInMachine = () => inMachine('watchdog.sh', '', { ...LEAN, modules: [] });
+
 /** Without /etc/apparmor the parser prints a warning before its version, and LXC takes it for missing. */
 const APPARMOR_FILES = [
   '/usr/sbin/apparmor_parser',

@@ -117,8 +117,7 @@ test('what ran on members that are lost runs elsewhere, and never twice', async 
   group.lan.heal();
   cutOff.clock?.jump(0);
   paused.daemon.resume();
-  for (const { name } of [cutOff, paused])
-    await until(async () => (await statusOf(name)) === 'Evacuated', 60_000, `${name} to be back, and empty`);
+  for (const { name } of [cutOff, paused]) await until(async () => (await statusOf(name)) === 'Online', 60_000, `${name} to be back`);
   for (const name of ['c3', 'c4'])
     await until(async () => placesOf(name).join() === (await locationOf(name)), 60_000, `${name} to run where it is`);
 }, 400_000);

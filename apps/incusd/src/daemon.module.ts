@@ -15,6 +15,7 @@ import { AuditModule } from './audit/audit.module.js';
 import { type AuditTrail, AuditTrailOf } from './audit/audit-trail.js';
 import { GuestApiModule } from './guest-api/guest-api.module.js';
 import { Upgrades, UpgradesOf } from './http/upgrades.js';
+import { RebootsModule } from './reboots/reboots.module.js';
 import { HealingModule } from './healing/healing.module.js';
 import { HostStateModule } from './host-state/host-state.module.js';
 import { HealthModule } from './health/health.module.js';
@@ -135,6 +136,7 @@ export const FEATURES = [
   ReplicationModule,
   HealingModule,
   HostStateModule,
+  RebootsModule,
   HealthModule,
   NotificationsModule,
   SupportModule,

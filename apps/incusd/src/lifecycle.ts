@@ -136,7 +136,8 @@ export class Lifecycle {
     if (this.current === 'ready' || this.current === 'draining' || url.startsWith('/internal/')) return;
     if (this.current === 'starting') throw new Fault('unavailable', `Daemon is starting up${this.reason}`);
     const path = url.split('?')[0] ?? '';
-    const stillServed = method === 'GET' || path === '/1.0' || path.startsWith('/1.0/operations') || path.startsWith('/1.0/events');
+    const isReading = method === 'GET' && !/\/(sftp|nbd)$/.test(path);
+    const stillServed = isReading || path === '/1.0' || path.startsWith('/1.0/operations') || path.startsWith('/1.0/events');
     if (!stillServed) throw new Fault('unavailable', 'Shutting down');
   }
 }

@@ -229,6 +229,7 @@ async function runDaemon(given: Flags): Promise<void> {
     await peers.sayGoodbye({ isRestart: false });
   }
   lifecycle.drained();
+  if (lifecycle.stopRequest.host) traffic.endFileWrites();
   peerEvents.stop();
   mirror.stop();
   dismissalWatch.stop();

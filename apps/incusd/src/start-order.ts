@@ -12,6 +12,11 @@ import { RebalanceScheduler } from './evacuation/rebalance-scheduler.js';
 import { HealingService } from './healing/healing.service.js';
 import { LeaseKeeper } from './healing/lease-keeper.js';
 import { LeaseRenewer } from './healing/lease-renewer.js';
+import { LeaseExemptionsReconciler } from './healing/lease-exemptions.reconciler.js';
+import { HostWatchdog } from './healing/host-watchdog.js';
+import { OwnReboot } from './reboots/own-reboot.js';
+import { OrderlyShutdown } from './healing/orderly-shutdown.js';
+import { GuestLeases } from './replication/core/guest-leases.js';
 import { Handovers } from './evacuation/handovers.js';
 import { SharedInstances } from './healing/shared-instances.js';
 import { SilentPools } from './healing/silent-pools.js';
@@ -149,8 +154,11 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const snapshots = nest.get(SnapshotScheduler);
   const [journal, recovery] = [nest.get(Journal), nest.get(Recovery)];
   const rebalancer = nest.get(RebalanceScheduler);
+  const shutdown = nest.get(OrderlyShutdown);
   return [
     nest.get(LeaseKeeper),
+    shutdown,
+    nest.get(GuestLeases),
     { start: () => registerUpgrades(nest) },
     { stop: () => nest.get<TrustedClock>(TrustedClockOf.token).stop() },
     nest.get<AuditTrail>(AuditTrailOf.token),
@@ -208,6 +216,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(SharedInstances),
     { start: () => nest.get(LeaseKeeper).relieve() },
     nest.get(LeaseRenewer),
+    nest.get(HostWatchdog),
     nest.get(VolumeSurrender),
     nest.get(ReplicasReconciler),
     nest.get(InstanceAclsReconciler),
@@ -243,6 +252,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       async stop({ host }) {
         if (host) {
           await autostart.stopAll();
+          await shutdown.sendLastUpdates(server.shutdownPatienceMs);
           await nest.get(NetworksReconciler).shutdown();
         }
         // At once: it must not bring up networks that were just shut down.
@@ -254,6 +264,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ImageRefreshScheduler),
     { start: () => snapshots.start([nest.get(VolumeSnapshotKind), nest.get(InstanceSnapshotKind)]), stop: () => snapshots.stop() },
     nest.get(ReplicationScheduler),
+    nest.get(LeaseExemptionsReconciler),
     nest.get(NbdService),
     nest.get(DiskViewsService),
     nest.get(ChangeRecordSweeper),
@@ -281,6 +292,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       start: () =>
         void lifecycle.autostarts(autostart.startAll(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),
     },
+    nest.get(OwnReboot),
+    { stop: ({ host }) => (host ? shutdown.announce() : undefined) },
   ];
 }
 

@@ -11,6 +11,8 @@
  *   RUN-DIR/KEY/init    its processes, see hook.c
  *   RUN-DIR/KEY/fenced  written here: it did not end by itself
  *
+ * It also keeps the host's watchdog from firing, see watchdog.c.
+ *
  * It goes on for as long as there is a lease, and writes its process number and start time to RUN-DIR/fence.
  */
 #define _GNU_SOURCE
@@ -211,6 +213,7 @@ int command_fence(int argc, char **argv)
 		enum lease lease = lease_read(argv[2], &deadline, epoch);
 		long long ahead_now = now_ns(CLOCK_BOOTTIME) - now_ns(CLOCK_MONOTONIC);
 
+		watchdog_serve(argv[2], lease != LEASE_NONE);
 		if (lease == LEASE_NONE)
 			return 0;
 		/* Others did not sleep: what was promised before is over. */

@@ -98,6 +98,9 @@ const char *confinement_seccomp(const struct confinement *confinement);
 /* The address of the supervisor's socket. `run_dir` is open, because its path may be too long for an address. */
 struct sockaddr_un supervisor_address(int run_dir);
 
+/* watchdog.c: call it several times a second. Without `is_wanted` it turns the watchdog off. */
+void watchdog_serve(const char *run_dir, bool is_wanted);
+
 /* fence.c: whether the start of an instance may go on, or it may be another member's by now. */
 bool may_start(const char *run_dir, const char *key);
 

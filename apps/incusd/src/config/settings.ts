@@ -79,6 +79,8 @@ export interface Settings {
   readonly restartPatienceMs: number;
   /** The shell command that upgrades this member; empty if root has set none. */
   readonly upgradeCommand: string;
+  /** The shell command that reboots the host; empty if root has set none. */
+  readonly rebootCommand: string;
 }
 export const Settings = port('Settings');
 
@@ -145,6 +147,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
     handed: handedDescriptors(environment),
     restartPatienceMs: restartSeconds(environment['INCUS_RESTART_TIMEOUT'] || '20') * 1000,
     upgradeCommand: environment['INCUS_UPGRADE_COMMAND'] ?? '',
+    rebootCommand: environment['INCUS_REBOOT_COMMAND'] ?? '',
   };
 }
 

@@ -147,6 +147,13 @@ export class MovableInstances {
   }
 }
 
+/** Whether the configuration of an instance on a shared pool lets healing start it on a different member. */
+export function mayLeaveMember(view: View, instance: InstanceRecord): boolean {
+  const policy = instance.expandedConfig['cluster.evacuate'] ?? 'auto';
+  if (policy.endsWith('stop') || limitsOfLocalVolumes(view, instance).unfit !== undefined) return false;
+  return policy !== 'auto' || boundDevice(view, withReplicas(view, instance).devices) === undefined;
+}
+
 const UP: ReadonlySet<number> = new Set([StatusCode.Running, StatusCode.Ready, StatusCode.Frozen]);
 
 function hasSharedRoot(view: View, { nodeId, expandedDevices }: InstanceRecord): boolean {

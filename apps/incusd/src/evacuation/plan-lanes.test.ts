@@ -1,5 +1,5 @@
-import { expect, test } from '@jest/globals';
-import type { EvacuationStep, MovableInstance } from '@incus/scheduler/evacuation.js';
+import { expect, jest, test } from '@jest/globals';
+import type { EvacuationStep, InstancePlan, MovableInstance } from '@incus/scheduler/evacuation.js';
 import { inLanes } from './plan-lanes.js';
 
 test.each<[string, number, boolean, EvacuationStep]>([
@@ -16,4 +16,22 @@ test.each<[string, number, boolean, EvacuationStep]>([
   expect(begun).toHaveLength(lanes);
   await done;
   expect(begun).toEqual(ids);
+});
+
+test('starts that hang give up their lanes', async () => {
+  jest.useFakeTimers();
+  try {
+    const plans = [0, 1, 2, 3, 4].map(
+      (id): InstancePlan => ({ instance: { id } as MovableInstance, steps: [{ kind: 'start' }], reason: '' }),
+    );
+    const ends: (() => void)[] = [];
+    const done = inLanes(plans, () => new Promise((resolve) => void ends.push(resolve)));
+    expect(ends).toHaveLength(4);
+    await jest.advanceTimersByTimeAsync(5_000);
+    expect(ends).toHaveLength(5);
+    for (const end of ends) end();
+    await done;
+  } finally {
+    jest.useRealTimers();
+  }
 });

@@ -1,7 +1,9 @@
-import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
+import { REPLICATION_MAX_AGE } from '@incus/api/instances/replication.js';
+import { replicationIntervalMs, replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
+import { findFinalMarks } from '@incus/db/repositories/cluster/nodes-shutdowns.repository.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { completeCopies, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import { completeCopies, isFinal, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Labelled, Layout } from '@incus/scheduler/layout.js';
@@ -9,6 +11,21 @@ import type { Labelled, Layout } from '@incus/scheduler/layout.js';
 /** The members whose complete copy is still wanted, newest copy first. */
 export const holdersOf = (plan: ReplicationPlan): NodeRecord[] =>
   completeCopies(plan).flatMap(({ nodeId }) => plan.targets.find(({ id }) => id === nodeId) ?? []);
+
+/** How much of its changes the copy on a member lacks if the instance ends at this time. */
+export function lossMs(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): number {
+  const copy = completeCopies(plan).find((one) => one.nodeId === nodeId);
+  return copy === undefined ? Infinity : isFinal(view, plan, copy) ? 0 : Math.max(0, lostAtMs - Date.parse(copy.takenAt));
+}
+
+/** Why healing must not start the copy on a member without asking. */
+export function needsConsent(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): string | undefined {
+  const { expandedConfig, nodeId: owner } = plan.instance;
+  const [copy, finalMarks] = [completeCopies(plan).find((one) => one.nodeId === nodeId), findFinalMarks(view, owner)];
+  if (finalMarks?.includes(copy?.mark ?? '') === false) return 'its copy lacks what the instance wrote before an orderly shutdown';
+  const isOld = lossMs(view, plan, nodeId, lostAtMs) > replicationMaxAgeMs(expandedConfig);
+  return isOld ? `its copy is older than ${REPLICATION_MAX_AGE}` : undefined;
+}
 
 /**
  * The holders in the order in which a failover tries them. First come those that the instances which must stay with this one can follow to.

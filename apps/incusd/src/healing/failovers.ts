@@ -4,9 +4,11 @@ import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import { failOver, type FailoverRecord } from '@incus/db/repositories/replication/failovers.repository.js';
-import type { FenceRecord } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { isExempt } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
+import { EXEMPT, type FenceRecord } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import {
+  failoverObstacle,
   planReplication,
   replicatedInstances,
   type ReplicationPlan,
@@ -26,28 +28,34 @@ import { failoverMessage, lostSeconds } from '../replication/core/failover-messa
 import { planOn } from '../replication/core/own-plan.js';
 import { staysWithMember } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
-import { holdersOf, rankedHolders } from './copy-holders.js';
+import { holdersOf, needsConsent, rankedHolders } from './copy-holders.js';
+
+const ran = ({ instance }: ReplicationPlan): boolean => instance.config['volatile.last_state.power'] === 'RUNNING';
 
 /** The instances of a member that healing starts from a copy. */
 export const healable = (view: View, node: NodeRecord): ReplicationPlan[] =>
   replicatedInstances(view, node.id)
     .filter((instance) => !staysWithMember(instance))
     .map((instance) => planReplication(view, instance, isSharedPool))
-    .filter((plan) => holdersOf(plan).length > 0);
+    .filter((plan) => holdersOf(plan).length > 0)
+    // A volume of two instances goes with the one that ran.
+    .sort((a, b) => Number(ran(b)) - Number(ran(a)));
 
 interface Choice {
   /** Undefined: any that has a copy. */
   readonly member: string | undefined;
   /** The instance's member does not answer: what stays on it keeps no other instance there. */
   readonly isLost: boolean;
+  /** Set for healing, which starts only copies that are recent enough at this time. */
+  readonly unaskedAtMs?: number | undefined;
 }
 
 interface Taking {
   readonly caller?: Caller;
   /** Undefined: the one with the newest copy. */
   readonly member?: string | undefined;
-  /** The instance returns when its member is restored. */
-  readonly returns: boolean;
+  /** Nobody has asked for it. The instance returns when its member is restored. */
+  readonly isHealing: boolean;
 }
 
 /** Gives the instances of a fenced member to the members that have their copies. It starts nothing. */
@@ -63,7 +71,7 @@ export class Failovers {
    * The first of `rankedHolders` that can run the instance. A member that the user has named for it need not be open to the scheduler.
    * @throws Fault `conflict` with the reason for each member
    */
-  choose(view: View, plan: ReplicationPlan, { member, isLost }: Choice, candidates = this.facts.candidates(view)): NodeRecord {
+  choose(view: View, plan: ReplicationPlan, { member, isLost, unaskedAtMs }: Choice, candidates = this.facts.candidates(view)): NodeRecord {
     const { project, name, expandedConfig, expandedDevices: devices, architecture, location } = plan.instance;
     const labelled = labelledOf(project, name, expandedConfig);
     const wish = this.facts.wish(view, project, { devices, architectures: [architecture], group: '', labelled });
@@ -72,7 +80,11 @@ export class Failovers {
     const reasons: string[] = [];
     for (const node of rankedHolders(view, plan, labelled, layout).filter((one) => member === undefined || one.name === member)) {
       const own = candidates.filter((one) => one.name === node.name);
-      const reason = place(own, { ...wish, isByHand: true }, layout).refused.get(node.name) ?? volumeObstacle(view, plan, node.id);
+      const reason =
+        place(own, { ...wish, isByHand: true }, layout).refused.get(node.name) ??
+        (isLost ? failoverObstacle : volumeObstacle)(view, plan, node.id) ??
+        (isLost && isExempt(view, plan.instance.id, plan.instance.nodeId) ? EXEMPT : undefined) ??
+        (unaskedAtMs === undefined ? undefined : needsConsent(view, plan, node.id, unaskedAtMs));
       if (reason === undefined) return node;
       reasons.push(`${node.name}: ${reason}`);
     }
@@ -81,17 +93,18 @@ export class Failovers {
   }
 
   /** The caller has waited until the member's lease is over. @throws Fault `conflict` when the member is back */
-  async take(fence: FenceRecord, id: number, { caller, member, returns }: Taking): Promise<FailoverRecord> {
+  async take(fence: FenceRecord, id: number, { caller, member, isHealing }: Taking): Promise<FailoverRecord> {
     const change = { at: clock.timestamp(), key: randomBytes(8).toString('hex') };
     const candidates = this.store.readNow((view) => this.facts.candidates(view));
+    const unaskedAtMs = isHealing ? Date.parse(fence.fencedAt) : undefined;
     const { instance, failover } = await this.store.transaction(async (tx) => {
       const plan = planOn(tx, id, fence.nodeId);
       const record = await failOver(tx, fence, {
         ...change,
         plan,
-        toNodeId: this.choose(tx, plan, { member, isLost: true }, candidates).id,
+        toNodeId: this.choose(tx, plan, { member, isLost: true, unaskedAtMs }, candidates).id,
       });
-      if (returns) recordOrigin(tx, id, fence.nodeId);
+      if (isHealing) recordOrigin(tx, id, fence.nodeId);
       const context = { from: record.from, to: record.to, copy_taken_at: record.takenAt, lost_seconds: lostSeconds(record) };
       tx.emit(eventOf(caller, 'instance-failed-over', plan.instance, context));
       return { instance: plan.instance, failover: record };
@@ -105,7 +118,7 @@ export class Failovers {
     const [plans, taken] = [this.store.readNow((view) => healable(view, node)), new Set<number>()];
     for (const { instance } of plans) {
       try {
-        await this.take(fence, instance.id, { returns: true });
+        await this.take(fence, instance.id, { isHealing: true });
         taken.add(instance.id);
       } catch (error) {
         if (error instanceof Fault && (error.kind === 'unavailable' || error.kind === 'unknown-outcome')) throw error;

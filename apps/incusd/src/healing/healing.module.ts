@@ -3,12 +3,16 @@ import { ClusterModule } from '../cluster/cluster.module.js';
 import { EvacuationModule } from '../evacuation/evacuation.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { OperationsModule } from '../operations/operations.module.js';
+import { ReplicationModule } from '../replication/replication.module.js';
 import { ServerModule } from '../server/server.module.js';
 import { StorageModule } from '../storage/storage.module.js';
 import { FenceRecovery } from './fence-recovery.js';
 import { HealingService } from './healing.service.js';
+import { HostWatchdog } from './host-watchdog.js';
 import { IdleVolumes } from './idle-volumes.js';
 import { LeaseRenewer } from './lease-renewer.js';
+import { LeaseExemptionsReconciler } from './lease-exemptions.reconciler.js';
+import { OrderlyShutdown } from './orderly-shutdown.js';
 import { MemberHealing } from './member-healing.js';
 import { PoolEvacuation } from './pool-evacuation.js';
 import { SharedInstances } from './shared-instances.js';
@@ -23,19 +27,22 @@ import { SilentPools } from './silent-pools.js';
 import { VolumeSurrender } from './volume-surrender.js';
 
 @Module({
-  imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ServerModule, StorageModule],
+  imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ReplicationModule, ServerModule, StorageModule],
   controllers: [FailoverController, PoolAnswersController],
   providers: [
     Failovers,
     ManualFailover,
     FenceRecovery,
     FenceWait,
+    HostWatchdog,
     IdleVolumes,
     LatePools,
     LeaseKeeper,
     HealingService,
     LeaseRenewer,
+    LeaseExemptionsReconciler,
     MemberHealing,
+    OrderlyShutdown,
     PoolEvacuation,
     SharedInstances,
     SilentPools,

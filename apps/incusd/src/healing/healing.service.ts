@@ -10,7 +10,8 @@ import { type Peers, PeersOf } from '../member/peers.js';
 import { rounds } from '../member/rounds.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
-import { MemberHealing, sharedInstances } from './member-healing.js';
+import { MemberHealing } from './member-healing.js';
+import { sharedInstances } from './shared-roots.js';
 import { fencedByMs, healingThresholdMs, suspicionMsOf } from './terms.js';
 import { healable } from './failovers.js';
 
@@ -27,7 +28,7 @@ const RETRY_MS = 30_000;
 export class HealingService {
   /** Fences and when they were certainly there, by token; milliseconds of `performance.now`, as all times here. */
   private readonly fencedSince = new Map<string, number>();
-  private readonly nextTry = new Map<number, number>();
+  private readonly nextTry = new Map<string, number>();
   private readonly loop = new Loop(
     () => this.round(),
     (err) => this.log.warn({ err }, 'could not heal the cluster; retrying'),
@@ -66,9 +67,13 @@ export class HealingService {
     if (leaseMs === undefined || node.state === 'evacuated' || silentMs < suspicionMsOf(thresholdMs)) return;
     if (fence === undefined) return this.fence(node);
     const fencedMs = now - since(this.fencedSince, fence.token, now);
-    if (fencedMs < fencedByMs(leaseMs) || silentMs < thresholdMs || now < (this.nextTry.get(node.id) ?? 0)) return;
-    this.nextTry.set(node.id, now + RETRY_MS);
-    await this.healing.heal(node, fence);
+    if (fencedMs < fencedByMs(leaseMs) || silentMs < thresholdMs || now < (this.nextTry.get(fence.token) ?? 0)) return;
+    this.nextTry.set(fence.token, now + RETRY_MS);
+    // In the background: a start that hangs must hold up neither a different member nor the next attempt.
+    this.healing.heal(node, fence).then(
+      (isComplete) => void (isComplete && this.nextTry.set(fence.token, Infinity)),
+      (err: unknown) => this.log.warn({ err, member: node.name }, 'could not heal the cluster; retrying'),
+    );
   }
 
   private async fence(node: NodeRecord): Promise<void> {
@@ -76,7 +81,7 @@ export class HealingService {
     const fencedAt = clock.timestamp();
     const isFenced = await this.store.transaction(async (tx) => {
       const isNeeded = findLeaseMs(tx, node.id) !== undefined && findFence(tx, node.id) === undefined;
-      if (isNeeded && (sharedInstances(tx, node).size > 0 || healable(tx, node).length > 0))
+      if (isNeeded && (sharedInstances(tx, node.id).size > 0 || healable(tx, node).length > 0))
         putFence(tx, { nodeId: node.id, token, fencedAt });
       return findFence(tx, node.id)?.token === token;
     });

@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { findFence, findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { Settings } from '../config/settings.js';
@@ -8,6 +9,7 @@ import { Log } from '../log.js';
 import { Loop } from '../loop.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
+import { healingThresholdMs, leaseMsOf } from './terms.js';
 
 const EVERY_MS = 500;
 
@@ -63,7 +65,9 @@ export class LeaseKeeper {
       if (promisedMs === undefined) return;
       await this.lease.guard();
       const { current } = this.lease;
-      if (current?.state === 'held') this.lease.extend(askedAtNs + BigInt(promisedMs) * 1_000_000n, current.epoch);
+      // The promise may include the timeout of a watchdog.
+      const leaseMs = Math.min(promisedMs, leaseMsOf(healingThresholdMs(globalConfigNow(this.store)) ?? Infinity));
+      if (current?.state === 'held') this.lease.extend(askedAtNs + BigInt(leaseMs) * 1_000_000n, current.epoch);
     } catch (error) {
       if (!(error instanceof Fault) || error.kind !== 'unavailable')
         this.log.error({ err: error }, 'could not renew the lease of this member');

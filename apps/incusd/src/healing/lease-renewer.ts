@@ -4,6 +4,7 @@ import { findFence, findLeaseMs, putLease } from '@incus/db/repositories/cluster
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
+import { Watchdog, WATCHDOG_MS } from '@incus/drivers/instance/lease/watchdog.js';
 import { clock } from '../clock.js';
 import { until } from '../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -13,6 +14,7 @@ import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { FenceRecovery } from './fence-recovery.js';
+import { takingQuorumAlong } from './leaving-quorum.js';
 import { healingThresholdMs, leaseMsOf } from './terms.js';
 
 /** Renewals per lease, so that one or two failed renewals do not end it. */
@@ -34,6 +36,7 @@ const RENEWED_LOOK_MS = 20;
 @Injectable()
 export class LeaseRenewer {
   private readonly lease: MemberLease;
+  private readonly watchdog: Watchdog;
   private readonly stopped = new AbortController();
   private rounds: Promise<void> = Promise.resolve();
   /** The last round found nothing to renew. Only this member itself could promise a lease since then. */
@@ -48,6 +51,7 @@ export class LeaseRenewer {
     @Log private readonly log: Log,
   ) {
     this.lease = new MemberLease(paths.run, paths.sidecar);
+    this.watchdog = new Watchdog(paths.run);
   }
 
   /** Call before any instance is started: a lease outlives the daemon and a reboot. */
@@ -77,11 +81,18 @@ export class LeaseRenewer {
 
   private async goOn(): Promise<void> {
     const { signal } = this.stopped;
+    let woken = new AbortController();
+    const wake = (): void => woken.abort();
+    // A member that shuts down waits for the others to decide on their leases.
+    const unwatch = this.store.watch(({ changes }) => void (changes.some(({ table }) => table === 'nodes_shutdowns') && wake()));
+    signal.addEventListener('abort', wake, { once: true });
     while (!signal.aborted) {
+      if (woken.signal.aborted) woken = new AbortController();
       const againMs = await this.round();
-      if (againMs === undefined) await pauseForRound(this.store.log, IDLE_MS, signal);
-      else await clock.sleep(againMs, signal).catch(() => undefined);
+      if (againMs === undefined) await pauseForRound(this.store.log, IDLE_MS, woken.signal);
+      else await clock.sleep(againMs, woken.signal).catch(() => undefined);
     }
+    unwatch();
   }
 
   /** @returns When to look again, in milliseconds; undefined: there is nothing to renew. */
@@ -121,7 +132,9 @@ export class LeaseRenewer {
     if (this.lease.current === undefined) this.lease.extend(untilNs, this.runtime.leaseEpoch);
     await this.lease.guard();
     this.lease.extend(untilNs, this.runtime.leaseEpoch);
-    if (promisedMs !== wantedMs) await this.promise(wantedMs);
+    // A fence that dies at the last moment of the lease leaves the instances to the watchdog, and the others wait for that.
+    const toPromiseMs = wantedMs + (this.watchdog.isRequested ? WATCHDOG_MS : 0);
+    if (promisedMs !== toPromiseMs) await this.promise(toPromiseMs);
     this.recovery.startFenced(this.stopped.signal);
     return Math.min(leaseMs / ROUNDS_PER_LEASE, ROUND_MS_MAX);
   }
@@ -129,7 +142,10 @@ export class LeaseRenewer {
   private wantedMs(): number | undefined {
     const { isClustered, isWitness } = this.thisMember;
     const thresholdMs = isClustered && !isWitness ? healingThresholdMs(globalConfigNow(this.store)) : undefined;
-    return thresholdMs === undefined ? undefined : leaseMsOf(thresholdMs);
+    if (thresholdMs === undefined) return undefined;
+    // Nobody can take anything from a member without a lease, so its instances may run on while the cluster has no quorum.
+    const leaving = takingQuorumAlong(this.store);
+    return leaving.length > 0 && !leaving.includes(this.thisMember.id) ? undefined : leaseMsOf(thresholdMs);
   }
 
   private promise(leaseMs: number | undefined): Promise<void> {

@@ -73,7 +73,7 @@ export class ManualFailover {
     const now = await this.store.read((view) => findInstanceById(view, instance.id));
     if (now === undefined) throw new Fault('not-found', 'Instance not found');
     // Healing may have been faster.
-    if (now.nodeId === owner.id) await this.failovers.take(fence, instance.id, { caller, member, returns: false });
+    if (now.nodeId === owner.id) await this.failovers.take(fence, instance.id, { caller, member, isHealing: false });
     if (now.config['volatile.last_state.power'] === 'RUNNING' && !isStartProtected(now))
       await this.runner.carryOut(caller, instance.id, { kind: 'start' }, signal);
   }

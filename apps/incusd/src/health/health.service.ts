@@ -11,7 +11,7 @@ import { describeAll } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
 import { backupFacts } from './facts/backup-facts.js';
 import { Credentials } from './facts/credentials.js';
-import { faultTolerance } from './facts/fault-tolerance.js';
+import { faultTolerance } from '../member/fault-tolerance.js';
 import { MemberSurvey } from './facts/member-survey.js';
 import { judge } from './judge.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';

@@ -6,7 +6,7 @@ import { problemOf } from '../../../../test/fixtures/command-problem.js';
 import type { MemberFacts, PoolFacts } from '../member/member-facts.js';
 import type { BackupFacts, ScheduledJob } from './facts/backup-facts.js';
 import type { Answer, ClusterFacts, Credential, Member } from './facts/cluster-facts.js';
-import { faultTolerance } from './facts/fault-tolerance.js';
+import { faultTolerance } from '../member/fault-tolerance.js';
 import { judge } from './judge.js';
 
 const NOW = Date.parse('2027-01-10T12:00:00Z');

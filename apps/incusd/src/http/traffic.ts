@@ -17,6 +17,7 @@ const OPERATIONS_NOTED_MIN = 64;
 const MAY_TAKE_LONG = /^\/1\.0\/(instances|storage-pools|images|x-verify)/;
 /** Reads that take long. They are never held: the stop has to wait for them. */
 const DOWNLOAD = /\/(export|files|logs|console|debug|x-support-bundle)([/?]|$)/;
+const FILES = /^[^?]*\/(files|sftp)(\?|$)/;
 const WAIT = /^\/1\.0\/operations\/([^/]+)\/wait/;
 
 /** Times are those of `performance.now`. */
@@ -32,6 +33,8 @@ export class Traffic {
   /** Upgraded connections, except event streams. */
   private readonly sessions: Since<Duplex> = new Map();
   private readonly eventStreams: Since<Duplex> = new Map();
+  /** Uploads of files, and SFTP sessions. */
+  private readonly fileWriters: Since<Duplex | ServerResponse> = new Map();
   /** Operations that clients began through this member, on whichever member they run. */
   private readonly operations: Since<string> = new Map();
   private operationsNotedMax = OPERATIONS_NOTED_MIN;
@@ -50,10 +53,14 @@ export class Traffic {
         if (!this.isCut) noteUntilClosed(this.fresh, keyOf(socket), socket);
       },
       connection: (socket) => void socket.once('close', () => this.idle.delete(socket)),
-      request: (request, response) => this.request(request, response, () => handlers.request(request, response)),
+      request: (request, response) => {
+        if (!isReading(request.method ?? 'GET') && FILES.test(request.url ?? '')) noteUntilClosed(this.fileWriters, response, response);
+        this.request(request, response, () => handlers.request(request, response));
+      },
       upgrade: (request, socket, head) => {
         this.used(request.socket);
         noteUntilClosed(request.url?.startsWith('/1.0/events') === true ? this.eventStreams : this.sessions, socket, socket);
+        if (FILES.test(request.url ?? '')) noteUntilClosed(this.fileWriters, socket, socket);
         handlers.upgrade(request, socket, head);
       },
     };
@@ -66,6 +73,11 @@ export class Traffic {
     const running = new Set(this.runningOperations().map(([one]) => one));
     for (const one of this.operations.keys()) if (!running.has(one)) this.operations.delete(one);
     this.operationsNotedMax = Math.max(OPERATIONS_NOTED_MIN, 2 * running.size);
+  }
+
+  /** For a shutdown of the host: no client may be told of a write that comes after the last update of a copy. */
+  endFileWrites(): void {
+    for (const writer of this.fileWriters.keys()) writer.destroy();
   }
 
   /** A stop does not wait for this request. */
@@ -164,7 +176,7 @@ const isShortWrite = ({ method = '', url = '' }: IncomingMessage, beganMs: numbe
 const keyOf = (socket: Socket): Socket | string =>
   socket.remotePort === undefined ? socket : `${socket.remoteAddress} ${socket.remotePort} ${socket.localPort}`;
 
-function noteUntilClosed<Key>(noted: Since<Key>, key: Key, socket: Duplex): void {
+function noteUntilClosed<Key>(noted: Since<Key>, key: Key, socket: Duplex | ServerResponse): void {
   noted.set(key, performance.now());
   socket.once('close', () => noted.delete(key));
 }

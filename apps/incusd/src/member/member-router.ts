@@ -62,6 +62,10 @@ function remoteVolumeOf(view: View, project: string, pool: string, [, type, name
   });
 }
 
+/** Whether a path below an instance names its configuration, snapshots or backups, which any member can show. */
+const isInDatabase = (path: readonly string[]): boolean =>
+  path.length === 0 || (path.length <= 2 && (path[0] === 'snapshots' || path[0] === 'backups'));
+
 const OPERATION_WAIT = /^\/1\.0\/operations\/[^/?]+\/wait/;
 
 /**
@@ -96,7 +100,10 @@ export class MemberRouter {
       return undefined;
     }
     const node = this.store.readNow((view) => {
-      if (collection === 'instances' && name !== undefined && name !== '') return ownerOfInstance(view, caller.project, name);
+      if (collection === 'instances' && name !== undefined && name !== '') {
+        const owner = ownerOfInstance(view, caller.project, name);
+        return owner !== undefined && method === 'GET' && isInDatabase(rest) && this.isOffline(owner) ? undefined : owner;
+      }
       if (collection === 'x-replication' && rest[0] === 'sync') return ownerOfInstance(view, caller.project, name ?? '');
       if (collection === 'operations' && name !== undefined && name !== '') {
         const id = nodeOfOperation(name);

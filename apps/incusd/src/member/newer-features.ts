@@ -106,6 +106,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [keysBelow('volume.backups.'), 21],
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
+  [key('cluster.watchdog_device'), 24],
   [key('core.login_expiry'), 20],
   [key('images.catalog_server'), 20],
   [key('operations.retention'), 19],
@@ -133,6 +134,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [keysBelow('instances.vm.cpu.'), 19],
   [keysBelow('healthcheck.'), 22],
   [keysBelow('replication.'), 21],
+  [key('replication.max_age'), 24],
   [refreshEvacuation, 21],
   [cpuTopology, 19],
   [key('security.protection.start'), 22],
@@ -205,6 +207,9 @@ export const NEWER_FEATURES = {
   backupExtensions: 21,
   // Release 0.2.0 ignores `x_refresh_config` and the overrides of a restore, and keeps the files of a volume that has moved away.
   wholeChanges: 24,
+  // The tables `nodes_shutdowns` and `lease_exemptions`, which a leader of release 0.2.0 would not read before a failover.
+  losslessFailover: 24,
+  clusterReboots: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

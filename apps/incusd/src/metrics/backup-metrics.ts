@@ -3,7 +3,7 @@ import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
 import { type BackupFacts, backupFacts } from '../health/facts/backup-facts.js';
-import { faultTolerance } from '../health/facts/fault-tolerance.js';
+import { faultTolerance } from '../member/fault-tolerance.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';

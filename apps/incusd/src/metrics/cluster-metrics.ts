@@ -7,7 +7,7 @@ import { clock } from '../clock.js';
 import { MembersService } from '../cluster/members/members.service.js';
 import { isNearItsEnd } from '../health/checks/credentials.js';
 import { Credentials } from '../health/facts/credentials.js';
-import { faultTolerance } from '../health/facts/fault-tolerance.js';
+import { faultTolerance } from '../member/fault-tolerance.js';
 import { Workload } from '../health/facts/workload.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';

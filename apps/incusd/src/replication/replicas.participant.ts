@@ -5,7 +5,7 @@ import { type Participant, effect } from '../changes/participant.js';
 const AT_NEXT_UPDATE = { follow: 'Replicas name it by ID. The next update brings them the change' };
 
 export const REPLICAS: Participant = {
-  tables: ['replicas', 'instances_failovers'],
+  tables: ['replicas', 'instances_failovers', 'lease_exemptions'],
   instance: {
     rename: AT_NEXT_UPDATE,
     move: { follow: 'A replica on the target becomes the instance, and the former volumes become a replica' },

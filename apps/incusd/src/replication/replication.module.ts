@@ -3,6 +3,7 @@ import { InstancesModule } from '../instances/instances.module.js';
 import { InstanceMoves } from '../instances/migration/move/instance-moves.service.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ReplicationController } from './replication.controller.js';
+import { GuestLeases } from './core/guest-leases.js';
 import { ReplicaErrors } from './core/replica-errors.js';
 import { ReplicaSweeper } from './core/replica-sweeper.js';
 import { ReplicaLocks } from './core/replica-locks.js';
@@ -34,6 +35,7 @@ import { MovePreviews } from '../instances/migration/move/move-previews.js';
   imports: [InstancesModule, OperationsModule],
   controllers: [ReplicationController],
   providers: [
+    GuestLeases,
     ReplicaErrors,
     ReplicaSweeper,
     ReplicaLocks,
@@ -60,6 +62,7 @@ import { MovePreviews } from '../instances/migration/move/move-previews.js';
     ReplicaRows,
     ReplicationScheduler,
   ],
+  exports: [CopyUpdates, GuestLeases],
 })
 export class ReplicationModule {
   constructor(

@@ -49,6 +49,8 @@ export const OWN: readonly string[] = [
   'x_support_bundle',
   // `/1.0/x-upgrade`: rolling upgrades; `x_release` of the server and of cluster members.
   'x_upgrade',
+  // `/1.0/x-reboot`: rolling reboots.
+  'x_cluster_reboot',
   // The member role `witness`, chosen by `member_config` of a join.
   'x_witness',
   // The console type `x-vnc`: the screen of a VM by VNC, for browsers.
@@ -59,7 +61,7 @@ export const OWN: readonly string[] = [
   'x_backup_repositories',
   // `/1.0/x-replication`, and the keys `replication.*`.
   'x_replication',
-  // `x_refresh_config` in the source of an instance: a refresh replaces files and configuration in one operation.
+  // `x_refresh_config` in the source of an instance: a refresh replaces files and configuration in one operation. Also `x_generation`.
   'x_refresh_config',
   // The move of a custom volume to a different member keeps its identity, and may also change its pool, project and name.
   'x_volume_moves',

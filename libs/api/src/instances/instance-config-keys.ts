@@ -26,7 +26,7 @@ import {
   optional,
 } from '../values/value-checks.js';
 import { HEALTH_CHECK_RULES } from './health-check.js';
-import { replicationIntervalError, replicationMembersError } from './replication-config.js';
+import { replicationIntervalError, replicationMaxAgeError, replicationMembersError } from './replication-config.js';
 import { credentialError, isSystemdCredentialKey } from './systemd-credentials.js';
 import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
 import { BACKUP_RULES } from '../values/backup-keys.js';
@@ -174,6 +174,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'placement.enforcement': any(optional(oneOf('preferred', 'required')), { isLive: true }),
   'replication.members': any(replicationMembersError, { isLive: true }),
   'replication.interval': any(replicationIntervalError, { isLive: true }),
+  'replication.max_age': any(replicationMaxAgeError, { isLive: true }),
   'snapshots.schedule': any(optional(schedule)),
   'snapshots.schedule.stopped': any(optional(isBool)),
   'snapshots.pattern': any(anything),

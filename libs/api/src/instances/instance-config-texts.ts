@@ -53,6 +53,10 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
     'Cluster members that keep a copy for failover, separated by commas. `@GROUP` stands for all servers of a group.',
   ],
   'replication.interval': ['The age that a copy should not exceed, from `5s` to `24h`.', '`5m`'],
+  'replication.max_age': [
+    'Healing does not start a copy that lacks the changes of a longer time, such as `15m`. `incus replication failover` still does.',
+    'no limit',
+  ],
   'snapshots.schedule': ['Schedule for automatic snapshots: a cron expression, or `@hourly`, `@daily`, `@startup` and so on.', 'never'],
   'snapshots.schedule.stopped': ['Also takes scheduled snapshots while the instance is stopped.', '`false`'],
   'snapshots.pattern': ['Name of snapshots that are created without one: a template with `%d` or `{{ creation_date }}`.', '`snap%d`'],

@@ -1,9 +1,9 @@
-/** The values of `replication.members` and `replication.interval`. */
+/** The values of the keys `replication.*`. */
 
 import type { ConfigMap } from '../values/config-map.js';
 import { quote } from '../values/go-text.js';
 import type { Check } from '../values/value-checks.js';
-import { REPLICATION_INTERVAL, REPLICATION_MEMBERS } from './replication.js';
+import { REPLICATION_INTERVAL, REPLICATION_MAX_AGE, REPLICATION_MEMBERS } from './replication.js';
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 };
 const INTERVAL_MS = { min: 5_000, usual: 300_000, max: 86_400_000 };
@@ -14,6 +14,14 @@ export const replicationEntries = (config: ConfigMap): string[] =>
   config[REPLICATION_MEMBERS] ? config[REPLICATION_MEMBERS].split(',').map((entry) => entry.trim()) : [];
 
 export const replicationIntervalMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_INTERVAL] ?? '') ?? INTERVAL_MS.usual;
+
+/** How much a failover by healing may lose. */
+export const replicationMaxAgeMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_MAX_AGE] ?? '', Infinity) ?? Infinity;
+
+export const replicationMaxAgeError: Check = (value) =>
+  value === '' || parseInterval(value, Infinity) !== undefined
+    ? undefined
+    : `Invalid age ${quote(value)}: expected a number with s, m or h, of at least 5s`;
 
 export const replicationMembersError: Check = (value) => {
   const entries = replicationEntries({ [REPLICATION_MEMBERS]: value });
@@ -27,8 +35,8 @@ export const replicationIntervalError: Check = (value) =>
     ? undefined
     : `Invalid interval ${quote(value)}: expected a number with s, m or h, from 5s to 24h`;
 
-function parseInterval(text: string): number | undefined {
+function parseInterval(text: string, maxMs = INTERVAL_MS.max): number | undefined {
   const [, count, unit = ''] = /^(\d{1,5})([smh])$/.exec(text) ?? [];
   const ms = Number(count) * (UNIT_MS[unit] ?? 0);
-  return ms >= INTERVAL_MS.min && ms <= INTERVAL_MS.max ? ms : undefined;
+  return ms >= INTERVAL_MS.min && ms <= maxMs ? ms : undefined;
 }

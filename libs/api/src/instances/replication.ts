@@ -11,6 +11,7 @@
 
 export const REPLICATION_MEMBERS = 'replication.members';
 export const REPLICATION_INTERVAL = 'replication.interval';
+export const REPLICATION_MAX_AGE = 'replication.max_age';
 
 export interface InstanceReplication {
   name: string;
@@ -59,7 +60,7 @@ export interface Failover {
   copy_taken_at: string;
   /** From that instant until the lost member had certainly stopped the instance: an upper limit. */
   lost_seconds: number;
-  /** Snapshots that the copy did not have yet: `INSTANCE/SNAPSHOT` or `VOLUME/SNAPSHOT`. */
+  /** Snapshots that the copy did not have yet: `INSTANCE/SNAPSHOT` or `VOLUME/SNAPSHOT`. They come back with the lost member. */
   dropped_snapshots: string[];
   /** The snapshot of the instance and its volumes that has the lost member's newer data. Empty until that member is back. */
   snapshot: string;

@@ -166,6 +166,9 @@ const KEYS = {
     check: optional(numberWith('Value is not a number', (value) => value >= 10n && value <= 100n, 'Value must be between 10 and 100')),
   }),
   'cluster.upgrade_finalize': global({ default: 'auto', check: optional(oneOf('auto', 'manual')) }),
+  'cluster.watchdog_device': local({
+    check: optional((value) => (/^\/dev\/watchdog\d{0,3}$/.test(value) ? undefined : 'Expected /dev/watchdog, or that with a number')),
+  }),
 
   'core.bgp_address': listener(),
   'core.bgp_asn': global({ type: 'int', default: '0', check: optional(inRange(0, 4_294_967_294)) }),

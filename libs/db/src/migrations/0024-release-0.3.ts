@@ -4,6 +4,14 @@ import type { Migration } from './migrate.js';
 export const migration: Migration = {
   version: 24,
   sql: `
+  CREATE TABLE nodes_shutdowns (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, final_marks TEXT NOT NULL,
+    UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
+  CREATE TABLE nodes_reboots (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, position INTEGER NOT NULL,
+    state TEXT NOT NULL, host_boot TEXT NOT NULL, message TEXT NOT NULL,
+    UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
+  CREATE TABLE lease_exemptions (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, instance_id INTEGER NOT NULL,
+    UNIQUE (instance_id, node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE,
+    FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE);
   CREATE INDEX instances_devices_config_source_idx ON instances_devices_config (value) WHERE key = 'source';
   CREATE INDEX profiles_devices_config_source_idx ON profiles_devices_config (value) WHERE key = 'source';
   CREATE INDEX instances_snapshots_devices_config_source_idx ON instances_snapshots_devices_config (value) WHERE key = 'source';

@@ -29,6 +29,7 @@ const STAYS = [
   'certificates_tokens_projects',
   'instances_failovers',
   'instances_moves',
+  'lease_exemptions',
   'warnings',
 ];
 

@@ -108,7 +108,7 @@ function LastFailover({
           When: <Time value={at} />,
           Members: `From ${from} to ${to}`,
           'Changes lost': `Up to ${formatSpan(lost_seconds)}`,
-          'Snapshots lost': dropped_snapshots.length > 0 && dropped_snapshots.join(', '),
+          'Snapshots not copied': dropped_snapshots.length > 0 && dropped_snapshots.join(', '),
           'Newer data': snapshot === '' ? `Still on ${from}` : `In the snapshot ${snapshot}`,
         }}
       />

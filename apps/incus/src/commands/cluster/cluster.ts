@@ -16,6 +16,7 @@ import { memberUrl, requireCluster } from './member.js';
 import { edit, get, set, unset } from './member-config.js';
 import { evacuate, restore } from './member-state.js';
 import { printNotices } from './notices.js';
+import { reboot } from './reboot.js';
 import { role } from './role.js';
 import { add, listTokens, revokeToken } from './tokens.js';
 import { upgrade } from './upgrade.js';
@@ -240,6 +241,7 @@ export const cluster = group({
     updateCertificate,
     evacuate,
     restore,
+    reboot,
     upgrade,
     groups,
     role,

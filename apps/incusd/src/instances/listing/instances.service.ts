@@ -121,7 +121,7 @@ export class InstancesService {
     return this.store.read((view) => getInstance(view, caller.project, name));
   }
 
-  /** One instance. That of an offline member is shown only to callers that accept stale reads. */
+  /** One instance. That of an offline member has the status Error. */
   async shown(record: InstanceRecord, isFull: boolean): Promise<Instance | InstanceFull> {
     const remote = (await this.remote.ask([record], isFull)).get(record.id);
     return isFull ? this.full(record, remote) : this.render(record, remote);

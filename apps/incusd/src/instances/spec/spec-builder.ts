@@ -19,6 +19,9 @@ import { bareSpec } from './bare-spec.js';
 /** Turns the configuration of an instance into the spec for its driver. */
 @Injectable()
 export class SpecBuilder {
+  /** IDs of instances that no other member may take. An ID is in here only while its row in `lease_exemptions` certainly exists. */
+  readonly leaseExempt = new Set<number>();
+
   constructor(
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
@@ -38,6 +41,7 @@ export class SpecBuilder {
 
   /** Whether other members could start it: from shared storage, or from a copy. */
   isLeased(instance: InstanceRecord): boolean {
+    if (this.leaseExempt.has(instance.id)) return false;
     return this.isShared(instance) || this.store.readNow((view) => replicasOf(view, instance.id)).length > 0;
   }
 

@@ -39,6 +39,7 @@ export class InstanceAutostart {
 
   /** For a host shutdown. Higher `boot.stop.priority` stops first; equal priorities stop in parallel. */
   async stopAll(): Promise<void> {
+    this.runtime.isHostStopping = true;
     const running = this.own().filter((instance) => this.runtime.isRunning(instance.id));
     const order = [...new Set(running.map(stopPriority))].sort((a, b) => b - a);
     for (const priorityNow of order) {

@@ -8,6 +8,6 @@ export function failoverMessage(failover: FailoverRecord): string {
   const snapshots =
     dropped.length === 0
       ? ''
-      : `. The snapshots ${dropped.map((name) => quote(name)).join(', ')} were not copied and are deleted, also on ${quote(from)} when it returns`;
-  return `Failed over from ${quote(from)} to the copy of ${takenAt} on ${quote(to)}. It lacks at most ${lostSeconds(failover)} s of changes${snapshots}`;
+      : `. The snapshots ${dropped.map((name) => quote(name)).join(', ')} were not copied, and are missing until ${quote(from)} returns`;
+  return `Failed over from ${quote(from)} to the copy of ${takenAt} on ${quote(to)}. It lacks ${failover.lostMs === 0 ? 'no' : `at most ${lostSeconds(failover)} s of`} changes${snapshots}`;
 }

@@ -1,7 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { type CopiedVolume, DIVERGED_MARK } from '@incus/db/repositories/replication/replicas.repository.js';
+import {
+  type CopiedVolume,
+  DIVERGED_MARK,
+  type LeftSnapshot,
+  type ReplicaRecord,
+} from '@incus/db/repositories/replication/replicas.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Replicas } from '@incus/drivers/storage/contract/replicas.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
@@ -18,6 +23,16 @@ import type { UsablePool } from '../../storage/core/usable-pool.js';
 export const newMark = (): string => `m${randomBytes(6).toString('hex')}`;
 export const snapshotLabel = (id: number): string => `s${id}`;
 export const DIVERGED = DIVERGED_MARK;
+
+/** Names what a failover at this time has left on the lost member. */
+export const failoverName = (since: string): string => `failover-${since.slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}`;
+
+export interface LeftTree {
+  readonly id: number;
+  readonly name: string;
+  readonly left: LeftSnapshot;
+  readonly tree: VolumeRef;
+}
 
 /** One volume of an instance on this member: the volume itself, if it is here, and its replica trees. */
 export class VolumeTrees {
@@ -53,6 +68,16 @@ export class VolumeTrees {
   /** @returns The tree with this label, if it exists. */
   async find(label: string | undefined): Promise<VolumeRef | undefined> {
     return label && (await this.driver.volumes.exists(this.pool, this.tree(label))) ? this.tree(label) : undefined;
+  }
+
+  /** Those snapshots in a `diverged` row that the copy lacked, and whose trees are here. */
+  async leftSnapshots({ volumes }: ReplicaRecord): Promise<LeftTree[]> {
+    const found: LeftTree[] = [];
+    for (const { id, name, left } of volumes.find((one) => one.id === this.volume.id)?.snapshots ?? []) {
+      const tree = left === undefined ? undefined : await this.find(snapshotLabel(id));
+      if (left !== undefined && tree !== undefined) found.push({ id, name, left, tree });
+    }
+    return found;
   }
 
   isLiveHere(): Promise<boolean> {

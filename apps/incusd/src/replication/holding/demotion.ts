@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
 import { type CopiedVolume, isTakingBack, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -51,7 +52,9 @@ export class Demotion {
       if ((await trees.isLiveHere()) && !this.isNameTaken(row, trees)) left.push([trees, volume]);
     }
     const instance = this.store.readNow((view) => findInstanceById(view, row.instanceId ?? 0));
-    if (instance !== undefined && labelOf(row) === DIVERGED && left.some(([, { type }]) => type !== 'custom')) {
+    // A move cleans up by itself.
+    const wasTaken = labelOf(row) === DIVERGED || this.store.readNow((view) => findFailover(view, row.instanceId ?? 0))?.at === row.since;
+    if (instance !== undefined && wasTaken && left.some(([, { type }]) => type !== 'custom')) {
       await endFormerGuest(this.runtime, this.specs, instance, row.volumes);
       await this.cleanup.afterDeparture({ instance: asItLeft(instance, row.volumes) });
     }

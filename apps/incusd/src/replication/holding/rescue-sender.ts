@@ -15,7 +15,7 @@ import { TreeSender } from '../core/tree-sender.js';
 import { DIVERGED, newMark, VolumeTrees } from '../core/volume-trees.js';
 import { StrayVolumes } from './stray-volumes.js';
 
-/** Sends what this member had when it was lost to the instance's member, which keeps it as a snapshot and then ends the row's state. */
+/** Sends what this member had when it was lost to the instance's member, which keeps it as snapshots and then ends the row's state. */
 @Injectable()
 export class RescueSender {
   constructor(
@@ -32,9 +32,13 @@ export class RescueSender {
     const sent: VolumeTrees[] = [];
     for (const volume of row.volumes) {
       const trees = this.mounts.names.includes(volume.pool) ? new VolumeTrees(this.mounts.usable(volume.pool), row.key, volume) : undefined;
-      if (trees === undefined || (await trees.find(DIVERGED)) === undefined) continue;
+      if (trees === undefined) continue;
+      const [isHere, hasLeft] = [(await trees.find(DIVERGED)) !== undefined, (await trees.leftSnapshots(row)).length > 0];
+      if (!isHere && !hasLeft) continue;
+      // An older member would take the snapshots and discard them.
+      if (hasLeft) this.peers.gate.require('losslessFailover', 'bring back the snapshots that a failover left behind');
       const now = this.store.readNow((view) => findVolumeById(view, volume.id));
-      if (instance !== undefined && now?.nodeId === instance.nodeId) sent.push(trees);
+      if (isHere && instance !== undefined && now?.nodeId === instance.nodeId) sent.push(trees);
       else if (!(await this.strays.keep(row, trees)))
         this.log.warn(
           { instance: instance?.name, volume: volume.name },
@@ -47,7 +51,13 @@ export class RescueSender {
     const volumes = sent.map(({ volume }) => volume.id);
     const greeting: Greeting = { instance: instance.id, sender: row.nodeId, purpose: 'rescue', mark: newMark(), volumes };
     await ReplicaLink.use(this.peers, owner, greeting, { signal }, async (link) => {
-      for (const trees of sent) await TreeSender.sendStill(link, trees, trees.path(trees.tree(DIVERGED)));
+      for (const trees of sent) {
+        await TreeSender.sendStill(link, trees, trees.path(trees.tree(DIVERGED)));
+        for (const { id, tree } of (await trees.leftSnapshots(row)).toReversed()) {
+          await TreeSender.sendStill(link, trees, trees.path(tree), id);
+          await link.ask({ do: 'keep', volume: trees.volume.id, snapshot: id });
+        }
+      }
       await link.commit(row.since);
     });
     return true;

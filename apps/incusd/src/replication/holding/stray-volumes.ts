@@ -4,6 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { findVolumeSnapshot, insertRescuedVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import {
   findVolumeById,
   insertStorageVolume,
@@ -14,7 +15,7 @@ import { refOf, specOf } from '../../storage/core/volume-names.js';
 import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
-import { DIVERGED, type VolumeTrees } from '../core/volume-trees.js';
+import { DIVERGED, failoverName, type VolumeTrees } from '../core/volume-trees.js';
 
 /** A move may have given the volume a new row. */
 const successorOf = (view: View, { volume }: VolumeTrees): StorageVolumeRecord | undefined =>
@@ -30,13 +31,13 @@ export class StrayVolumes {
   ) {}
 
   /**
-   * Must be called while holding the row's lock, for a volume with a diverged tree. Safe to repeat. @returns false if the volume is
+   * Must be called while holding the row's lock, for a volume with a diverged tree or left snapshots. Safe to repeat. @returns false if the volume is
    * deleted
    */
   async keep(row: ReplicaRecord, trees: VolumeTrees): Promise<boolean> {
     const current = trees.volume.type === 'custom' ? this.store.readNow((view) => successorOf(view, trees)) : undefined;
     if (current === undefined) return false;
-    const name = `${current.name}-failover-${row.since.slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}`;
+    const name = `${current.name}-${failoverName(row.since)}`;
     const warn = (outcome: string): void =>
       this.warnings.report({
         kind: 'failedOver',
@@ -54,7 +55,8 @@ export class StrayVolumes {
   }
 
   /** The row comes first: the tree stays until the last step, so the next attempt finishes the work. */
-  private create({ nodeId, since }: ReplicaRecord, trees: VolumeTrees, current: StorageVolumeRecord, name: string): Promise<void> {
+  private create(row: ReplicaRecord, trees: VolumeTrees, current: StorageVolumeRecord, name: string): Promise<void> {
+    const { nodeId, since } = row;
     const { driver, replicas, pool, volume } = trees;
     const key = { pool: volume.pool, project: current.project, type: 'custom', name, nodeId } as const;
     const description = `What this member had of volume ${quote(current.name)} at the failover of ${since}`;
@@ -68,6 +70,13 @@ export class StrayVolumes {
       });
       if (kept?.description !== description) throw conflict(`Pool ${quote(key.pool)} already has a volume ${quote(name)}. Rename it`);
       if (!isOnDisk) await replicas.promote(pool, trees.tree(DIVERGED), specOf(kept));
+      for (const { name: snapshot, left, tree } of await trees.leftSnapshots(row)) {
+        await this.store.transaction(async (tx) => {
+          if (findVolumeSnapshot(tx, kept.id, snapshot) === undefined)
+            await insertRescuedVolumeSnapshot(tx, { ...left.ofVolume, volumeId: kept.id });
+        });
+        await replicas.promoteSnapshot(pool, tree, { ...refOf(kept), snapshot });
+      }
     });
   }
 }

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { type ReplicationPlan, volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';
+import { failoverObstacle, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Settings } from '../../config/settings.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
@@ -21,6 +21,10 @@ export interface SendOptions extends LinkOptions {
   readonly beforeInstant?: () => Promise<void>;
 }
 
+interface Committing {
+  readonly aroundCommit: (commit: () => Promise<void>) => Promise<void>;
+}
+
 /** Updates the copy of one instance on one member. `CopyUpdates` serializes the calls. */
 @Injectable()
 export class CopySender {
@@ -34,11 +38,11 @@ export class CopySender {
   ) {}
 
   /** @returns The mark of the new copy. */
-  async send(plan: ReplicationPlan, target: NodeRecord, options: SendOptions): Promise<string> {
+  async send(plan: ReplicationPlan, target: NodeRecord, options: SendOptions & Committing): Promise<string> {
     const { instance, volumes, replicas } = plan;
     const own = replicas.find(({ nodeId }) => nodeId === instance.nodeId);
     if (own?.state !== 'copy') throw conflict('The instance is not ready on its member yet');
-    const obstacle = this.store.readNow((view) => volumeObstacle(view, plan, target.id));
+    const obstacle = this.store.readNow((view) => failoverObstacle(view, plan, target.id));
     if (obstacle !== undefined) throw invalid(obstacle);
     const all = volumes.map((volume) => new VolumeTrees(this.mounts.usable(volume.pool), own.key, volume));
     const mark = newMark();
@@ -58,7 +62,12 @@ export class CopySender {
         for (const trees of all)
           updates.push(new VolumeUpdate(context, trees, !trees.hasDisk && (await trees.replicas.clonesAtOnce(trees.pool))));
         try {
-          await link.commit(await this.sendAll(plan, updates, { link, mark }, options));
+          const takenAt = await this.sendAll(plan, updates, { link, mark }, options);
+          await options.aroundCommit(() => link.commit(takenAt));
+        } catch (error) {
+          // A volume that is moved or renamed during its transfer vanishes from under rsync.
+          if (!options.signal.aborted) this.current(plan);
+          throw error;
         } finally {
           for (const update of updates) await update.cleanUp();
         }
@@ -76,6 +85,13 @@ export class CopySender {
     return true;
   }
 
+  /** @throws Fault `conflict` when the instance no longer has the volumes of the plan in their places */
+  private current(plan: ReplicationPlan): ReplicationPlan {
+    const current = this.store.readNow((view) => planOn(view, plan.instance.id, plan.instance.nodeId));
+    if (placesOf(current) !== placesOf(plan)) throw conflict('The volumes of the instance were changed during the update');
+    return current;
+  }
+
   /** @returns The instant that was sent. */
   private async sendAll(
     plan: ReplicationPlan,
@@ -83,11 +99,7 @@ export class CopySender {
     { link, mark }: { readonly link: ReplicaLink; readonly mark: string },
     { beforeInstant }: SendOptions,
   ): Promise<string> {
-    const now = (): ReplicationPlan => {
-      const current = this.store.readNow((view) => planOn(view, plan.instance.id, plan.instance.nodeId));
-      if (placesOf(current) !== placesOf(plan)) throw conflict('The volumes of the instance were changed during the update');
-      return current;
-    };
+    const now = (): ReplicationPlan => this.current(plan);
     const sendSnapshots = async (which: readonly VolumeUpdate[]): Promise<void> => {
       for (const update of which) await update.snapshots(now().volumes[updates.indexOf(update)]?.snapshots ?? []);
     };

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { GuestLeases } from '../core/guest-leases.js';
 import { ReplicaErrors } from '../core/replica-errors.js';
 import { CopySender, type SendOptions } from './copy-sender.js';
 import { ReplicaRows } from './replica-rows.js';
@@ -18,10 +19,12 @@ export class CopyUpdates {
     @Inject(ReplicaRows) private readonly rows: ReplicaRows,
     @Inject(CopySender) private readonly sender: CopySender,
     @Inject(ReplicaErrors) private readonly errors: ReplicaErrors,
+    @Inject(GuestLeases) private readonly leases: GuestLeases,
   ) {}
 
-  async update(instanceId: number, target: NodeRecord, options: SendOptions): Promise<void> {
-    await this.locks.run(`${instanceId}/${target.id}`, () => this.send(instanceId, target, options));
+  /** @returns The mark of the new copy. */
+  update(instanceId: number, target: NodeRecord, options: SendOptions): Promise<string> {
+    return this.locks.run(`${instanceId}/${target.id}`, () => this.send(instanceId, target, options));
   }
 
   /** During `work` the target keeps a copy, whatever the configuration says, and no other update of that copy runs. */
@@ -47,7 +50,7 @@ export class CopyUpdates {
         `Cluster member "${target.name}" still has the volumes from when the instance was there${row.error ? `: ${row.error}` : ''}`,
       );
     try {
-      return await this.sender.send(plan, target, options);
+      return await this.sender.send(plan, target, { ...options, aroundCommit: (commit) => this.leases.forCommit(instanceId, commit) });
     } catch (error) {
       if (!options.signal.aborted) await this.errors.record(row.id, error);
       throw error;

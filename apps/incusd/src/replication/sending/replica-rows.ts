@@ -10,14 +10,11 @@ import {
 } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
-import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { clock } from '../../clock.js';
-import { Settings } from '../../config/settings.js';
-import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
-import { rootVolumeOf } from '../../instances/core/root-volume.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { DiskViews } from '../../storage/core/disk-views.port.js';
+import { GuestLeases } from '../core/guest-leases.js';
 import { planOn } from '../core/own-plan.js';
 import { readerFor } from './guest-views.js';
 
@@ -51,17 +48,13 @@ export class ReplicaRows {
    * instance that has left and come back may have started without rows, and then has a new one.
    */
   private readonly leased = new Map<number, number>();
-  private readonly lease: MemberLease;
 
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(GuestLeases) private readonly leases: GuestLeases,
     @DiskViews private readonly disks: DiskViews,
-    @Settings { paths }: Settings,
-  ) {
-    this.lease = new MemberLease(paths.run, paths.sidecar);
-  }
+  ) {}
 
   /** Call before each update: no copy may be complete before the fence would end the guest. @returns The plan with its new rows. */
   align(id: number): Promise<ReplicationPlan> {
@@ -97,19 +90,11 @@ export class ReplicaRows {
     });
   }
 
-  private async followLease({ instance, replicas, volumes }: ReplicationPlan): Promise<void> {
-    const { key } = rootVolumeOf(instance);
+  private async followLease({ instance, replicas }: ReplicationPlan): Promise<void> {
     const own = replicas.find(({ nodeId }) => nodeId === this.thisMember.id);
-    if (replicas.length === 0) {
-      this.leased.delete(instance.id);
-      // On a shared pool it stays under the lease.
-      if (volumes.length > 0) this.lease.cover(key, undefined);
-    } else if (own === undefined || this.leased.get(instance.id) !== own.id) {
-      // With its lock, because a start that is under way may have seen no rows. A rename would have stopped it.
-      await this.runtime.exclusiveSoon(instance.id, 'update', async () => this.lease.cover(key, this.runtime.leaseEpoch), {
-        leavesFiles: true,
-      });
-      if (own !== undefined) this.leased.set(instance.id, own.id);
-    }
+    if (own !== undefined && this.leased.get(instance.id) === own.id) return;
+    await this.leases.follow(instance.id);
+    if (own === undefined) this.leased.delete(instance.id);
+    else this.leased.set(instance.id, own.id);
   }
 }

@@ -8,7 +8,12 @@ import {
   renameVolumeSnapshot,
   type StorageVolumeSnapshotRecord,
 } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
-import { getStorageVolume, insertStorageVolume, updateStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import {
+  findStorageVolume,
+  getStorageVolume,
+  insertStorageVolume,
+  updateStorageVolume,
+} from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { CopySource, SnapshotRef, VolumeRef, Fill } from '@incus/drivers/storage/contract/specs.js';
 import { clock } from '../../clock.js';
@@ -187,6 +192,9 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
   }
 
   async usageBytes(volume: InstanceVolume, snapshot: string): Promise<number | undefined> {
+    // Any member shows the snapshots of a lost one.
+    if (this.store.readNow((view) => findStorageVolume(view, { ...volume, nodeId: this.mounts.memberId(view) })) === undefined)
+      return undefined;
     const { driver, spec } = this.mounts.usable(volume.pool);
     return driver.volumes.usageBytes(spec, snapshotRef(volume, snapshot));
   }

@@ -23,9 +23,10 @@ export const instancesOfUnknownOrigin = (view: View): { readonly project: string
      WHERE c.value <> '' AND c.value NOT IN (SELECT name FROM nodes) ORDER BY p.name, i.name`,
   );
 
-/** Records that an instance leaves a member. An earlier origin stays for as long as that member waits for its restore. */
+/** Records that an instance leaves a member. An earlier origin stays for as long as that member is lost or evacuated. */
 export function recordOrigin(tx: Tx, instanceId: number, nodeId: number): void {
-  const waiting = `SELECT 1 FROM ${ORIGINS} JOIN nodes n ON n.name = c.value WHERE i.id = ? AND n.state <> ?`;
+  const waiting = `SELECT 1 FROM ${ORIGINS} JOIN nodes n ON n.name = c.value WHERE i.id = ?
+    AND (n.state <> ? OR n.id IN (SELECT node_id FROM nodes_fences))`;
   if (tx.get(waiting, instanceId, NODE_STATES.created) !== undefined) return;
   const node = tx.get<{ name: string }>('SELECT name FROM nodes WHERE id = ?', nodeId);
   if (node !== undefined) patchInstanceConfig(tx, instanceId, { [ORIGIN_KEY]: node.name });

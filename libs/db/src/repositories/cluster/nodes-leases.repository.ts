@@ -1,5 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import type { Tx, View } from '../../store/store.js';
+import { isExempt } from './lease-exemptions.repository.js';
 import { refuseWitness } from './witnesses.js';
 import { markDisksOfMoved } from '../storage/volume-users.js';
 
@@ -25,6 +26,8 @@ export interface FenceRecord {
   readonly fencedAt: string;
 }
 
+export const EXEMPT = 'Its member does not stop it when it loses the cluster, because no other member could start it at that time';
+
 interface FenceRow {
   readonly node_id: number;
   readonly token: string;
@@ -40,6 +43,8 @@ export function putLease(tx: Tx, nodeId: number, leaseMs: number | undefined): v
   tx.run('DELETE FROM nodes_leases WHERE node_id = ?', nodeId);
   if (leaseMs !== undefined) tx.run('INSERT INTO nodes_leases (node_id, lease_ms) VALUES (?, ?)', nodeId, leaseMs);
 }
+
+export const hasLeases = (view: View): boolean => view.get('SELECT 1 FROM nodes_leases') !== undefined;
 
 export function findFence(view: View, nodeId: number): FenceRecord | undefined {
   const row = view.get<FenceRow>('SELECT node_id, token, fenced_at FROM nodes_fences WHERE node_id = ?', nodeId);
@@ -58,6 +63,7 @@ export const liftFence = (tx: Tx, nodeId: number, token: string): void =>
  */
 export function takeInstance(tx: Tx, fence: Pick<FenceRecord, 'nodeId' | 'token'>, instanceId: number, toNodeId: number): void {
   if (findFence(tx, fence.nodeId)?.token !== fence.token) throw conflict('The member is back');
+  if (isExempt(tx, instanceId, fence.nodeId)) throw conflict(EXEMPT);
   giveInstance(tx, fence.nodeId, instanceId, toNodeId);
 }
 

@@ -1,24 +1,35 @@
 /** The transactions that make a copy the instance. See `docs/decisions/0041-replication.md`. */
 import { conflict } from '@incus/base/fault.js';
-import { quote } from '@incus/api/values/go-text.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isFalse, quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.js';
-import { volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
+import { markedAsDeleted } from '../admission/deleted-volumes.js';
+import { holdersOf, namesVolume, volumeDisks } from '../admission/disk-volumes.js';
 import { replaceDevices } from '../core/config-rows.js';
-import { deleteInstanceSnapshot, findInstanceSnapshot } from '../instances/instance-snapshots.repository.js';
-import { type InstanceRecord, setInstanceStateful } from '../instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord, setInstanceStateful } from '../instances/instances.repository.js';
 import { type FenceRecord, findLeaseMs, takeInstance } from '../cluster/nodes-leases.repository.js';
 import { findNodeById } from '../cluster/nodes.repository.js';
-import { changeReplica, DIVERGED_MARK, findReplica, hasReplicaTable, insertReplica, setReplicaOrigin } from './replicas.repository.js';
+import { deleteLeft, describeLeft } from './left-snapshots.js';
+import {
+  changeReplica,
+  DIVERGED_MARK,
+  findReplica,
+  hasReplicaTable,
+  insertReplica,
+  type LeftSnapshot,
+  setReplicaOrigin,
+} from './replicas.repository.js';
 import {
   type CompleteCopy,
   completeCopies,
   copiedPart,
+  failoverObstacle,
+  isFinal,
   type PlannedVolume,
   type ReplicationPlan,
   volumeObstacle,
 } from './replication-plans.js';
 import { findStorageVolume } from '../storage/storage-volume-rows.js';
-import { deleteVolumeSnapshot } from '../storage/storage-volume-snapshots.repository.js';
 import { findVolumeById } from '../storage/storage-volumes.repository.js';
 
 export interface FailoverRecord {
@@ -47,9 +58,25 @@ export interface Switch {
  * @throws Fault `conflict` when the member has lifted the fence, or there is no such copy
  */
 export async function failOver(tx: Tx, fence: FenceRecord, change: Switch): Promise<FailoverRecord> {
-  takeInstance(tx, fence, change.plan.instance.id, change.toNodeId);
+  const { plan } = change;
+  takeInstance(tx, fence, plan.instance.id, change.toNodeId);
+  const copy = requireCopy(tx, change, failoverObstacle);
+  markDisksOfOthers(tx, plan);
+  if (isFinal(tx, plan, copy) && missingSnapshots(plan, copy).length === 0) {
+    turnDirection(tx, change, copy, 'departed');
+    return recordFailover(tx, change, copy, { lostMs: 0, dropped: [] });
+  }
   const stoppedByMs = Date.parse(fence.fencedAt) + (findLeaseMs(tx, fence.nodeId) ?? 0);
-  return takeCopy(tx, change, requireCopy(tx, change), Math.min(stoppedByMs, Date.parse(change.at)));
+  return takeCopy(tx, change, copy, Math.min(stoppedByMs, Date.parse(change.at)));
+}
+
+/** A stopped instance that shares a volume loses it to the failover. It does not start again until somebody has decided on that disk. */
+function markDisksOfOthers(tx: Tx, { instance, volumes }: ReplicationPlan): void {
+  for (const volume of volumes.filter(({ type }) => type === 'custom'))
+    for (const { id = 0 } of holdersOf(tx, volume)) {
+      const other = id === instance.id ? undefined : findInstanceById(tx, id);
+      if (other !== undefined) replaceDisks(tx, other, [volume], (disk) => (isFalse(disk['attached']) ? disk : markedAsDeleted(disk)));
+    }
 }
 
 /** What is left of an instance when its member is gone for good. */
@@ -105,18 +132,19 @@ export function inheritCopy(tx: Tx, given: Omit<Switch, 'toNodeId'>, { copy, mis
   const { instance } = given.plan;
   const volumes = given.plan.volumes.filter((volume) => !missing.includes(volume));
   const change = { ...given, plan: { ...given.plan, volumes }, toNodeId: copy.nodeId };
-  if (missing.length > 0) dropDisks(tx, instance, missing);
+  if (missing.length > 0) replaceDisks(tx, instance, missing, () => ({ type: 'none' }));
   tx.run('DELETE FROM instances_moves WHERE instance_id = ?', instance.id);
   tx.run('UPDATE instances SET node_id = ? WHERE id = ?', change.toNodeId, instance.id);
   tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', change.toNodeId, volumes[0]?.id ?? null);
   return takeCopy(tx, change, copy, Date.parse(change.at));
 }
 
-/** A device of type `none` takes the place of each, because a profile may have the disk as well. */
-function dropDisks(tx: Tx, { id, devices, expandedDevices }: InstanceRecord, volumes: readonly PlannedVolume[]): void {
+/** A device of the instance itself takes the place of each disk of these volumes, because a profile may have the disk as well. */
+function replaceDisks(tx: Tx, instance: InstanceRecord, volumes: readonly PlannedVolume[], replace: (disk: ConfigMap) => ConfigMap): void {
+  const { id, devices, expandedDevices } = instance;
   const masks = volumeDisks(expandedDevices)
-    .filter(([, disk]) => volumes.some(({ pool, name }) => pool === disk['pool'] && name === volumeNameOf(disk)))
-    .map(([name]) => [name, { type: 'none' }] as const);
+    .filter(([, disk]) => volumes.some((volume) => namesVolume(disk, volume)))
+    .map(([name, disk]) => [name, replace(disk)] as const);
   const owner = { prefix: 'instances', owner: 'instance_id', deviceColumn: 'instance_device_id', id } as const;
   replaceDevices(tx, owner, { ...devices, ...Object.fromEntries(masks) });
 }
@@ -127,7 +155,7 @@ function dropDisks(tx: Tx, { id, devices, expandedDevices }: InstanceRecord, vol
  * @throws Fault `conflict` when the copy is not exactly the instance
  */
 export function handOverCopy(tx: Tx, change: Switch, mark: string): void {
-  const copy = requireCopy(tx, change);
+  const copy = requireCopy(tx, change, volumeObstacle);
   if (copy.mark !== mark || missingSnapshots(change.plan, copy).length > 0) throw conflict('The instance was changed during its move');
   turnDirection(tx, change, copy, 'departed');
 }
@@ -135,27 +163,31 @@ export function handOverCopy(tx: Tx, change: Switch, mark: string): void {
 async function takeCopy(tx: Tx, change: Switch, copy: CompleteCopy, stoppedByMs: number): Promise<FailoverRecord> {
   const { instance } = change.plan;
   const missing = missingSnapshots(change.plan, copy);
-  for (const { volume, id, name } of missing) {
-    await deleteVolumeSnapshot(tx, id);
-    const ofInstance = volume.type === 'custom' ? undefined : findInstanceSnapshot(tx, instance.id, name);
-    if (ofInstance !== undefined) await deleteInstanceSnapshot(tx, ofInstance.id);
-  }
+  const left = new Map(missing.map(({ volume, id, name }) => [id, describeLeft(tx, instance, volume, name)]));
+  for (const [id, snapshot] of left) if (snapshot !== undefined) await deleteLeft(tx, id, snapshot);
   // A saved state may be newer than the disk of the copy.
   if (instance.stateful) await setInstanceStateful(tx, instance.id, false);
-  turnDirection(tx, change, copy, 'diverged');
-  const failover = {
-    ...{ at: change.at, from: instance.location, to: findNodeById(tx, copy.nodeId)?.name ?? '', takenAt: copy.takenAt, snapshot: '' },
-    lostMs: Math.max(0, stoppedByMs - Date.parse(copy.takenAt)),
-    dropped: missing.map(({ volume, name }) => `${volume.name}/${name}`),
-  };
-  putFailover(tx, instance.id, failover);
+  turnDirection(tx, change, copy, 'diverged', left);
+  const dropped = missing.map(({ volume, name }) => `${volume.name}/${name}`);
+  return recordFailover(tx, change, copy, { lostMs: Math.max(0, stoppedByMs - Date.parse(copy.takenAt)), dropped });
+}
+
+function recordFailover(
+  tx: Tx,
+  { plan, at }: Switch,
+  copy: CompleteCopy,
+  loss: Pick<FailoverRecord, 'lostMs' | 'dropped'>,
+): FailoverRecord {
+  const to = findNodeById(tx, copy.nodeId)?.name ?? '';
+  const failover = { at, from: plan.instance.location, to, takenAt: copy.takenAt, snapshot: '', ...loss };
+  putFailover(tx, plan.instance.id, failover);
   return failover;
 }
 
-function requireCopy(view: View, { plan, toNodeId }: Switch): CompleteCopy {
+function requireCopy(view: View, { plan, toNodeId }: Switch, obstacleOf: typeof volumeObstacle): CompleteCopy {
   const copy = completeCopies(plan).find(({ nodeId }) => nodeId === toNodeId);
   if (copy === undefined) throw conflict('The member has no complete copy of the instance');
-  const obstacle = volumeObstacle(view, plan, toNodeId);
+  const obstacle = obstacleOf(view, plan, toNodeId);
   if (obstacle !== undefined) throw conflict(obstacle);
   return copy;
 }
@@ -166,7 +198,14 @@ const missingSnapshots = ({ volumes }: ReplicationPlan, copy: CompleteCopy) =>
     return volume.snapshots.filter(({ id }) => !copied.has(id)).map((snapshot) => ({ ...snapshot, volume }));
   });
 
-function turnDirection(tx: Tx, { plan, key, at: since }: Switch, copy: CompleteCopy, state: 'departed' | 'diverged'): void {
+/** @param left By ID, the snapshots that only the former member has. */
+function turnDirection(
+  tx: Tx,
+  { plan, key, at: since }: Switch,
+  copy: CompleteCopy,
+  state: 'departed' | 'diverged',
+  left?: ReadonlyMap<number, LeftSnapshot | undefined>,
+): void {
   const { id: instanceId, nodeId } = plan.instance;
   for (const { id } of plan.volumes.filter(({ type }) => type === 'custom'))
     tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', copy.nodeId, id);
@@ -176,7 +215,11 @@ function turnDirection(tx: Tx, { plan, key, at: since }: Switch, copy: CompleteC
   if (findReplica(tx, instanceId, nodeId) === undefined) insertReplica(tx, { instanceId, nodeId, key, since });
   if (!plan.isListed) setReplicaOrigin(tx, instanceId, nodeId);
   const [former, takenAt] = [findReplica(tx, instanceId, nodeId), state === 'departed' ? copy.takenAt : undefined];
-  const volumes = plan.volumes.map((volume) => ({ ...copiedPart(volume), settledMs: Date.parse(copy.takenAt) }));
+  const volumes = plan.volumes.map((volume) => ({
+    ...copiedPart(volume),
+    snapshots: volume.snapshots.map((snapshot) => ({ ...snapshot, left: left?.get(snapshot.id) })),
+    settledMs: Date.parse(copy.takenAt),
+  }));
   if (former !== undefined) changeReplica(tx, former, { state, since, takenAt, volumes, mark: copy.mark });
 }
 

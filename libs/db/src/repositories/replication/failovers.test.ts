@@ -8,6 +8,8 @@ import type { Store, Tx } from '../../store/store.js';
 import { insertClusterGroup } from '../cluster/cluster-groups.repository.js';
 import { failOver, findInheritance, handOverCopy, type Inheritance, inheritCopy } from './failovers.repository.js';
 import { getInstance, insertInstance, updateInstance } from '../instances/instances.repository.js';
+import { insertExemption } from '../cluster/lease-exemptions.repository.js';
+import { addFinalMark, beginShutdown } from '../cluster/nodes-shutdowns.repository.js';
 import { liftFence, putFence, putLease } from '../cluster/nodes-leases.repository.js';
 import { isNodeInUse, renameNode, UNSAVED_DATA } from '../cluster/nodes.repository.js';
 import { callOffCommits, commitCopy, divergedReplicasIn, findReplica, type ReplicaRecord } from './replicas.repository.js';
@@ -73,18 +75,22 @@ function fenceA(tx: Tx) {
   return fence;
 }
 
-scenario('a failover takes the volumes along, drops the snapshots that the copy lacks, and turns the direction', async (tx) => {
-  await snapshot(tx, 'copied');
-  copy(tx);
-  await snapshot(tx, 'late');
-  expect(await failOver(tx, fenceA(tx), toB(tx))).toMatchObject({ from: 'a', to: 'b', lostMs: 17_000, dropped: ['data/late'] });
-  expect(planOf(tx)).toMatchObject({
-    instance: { location: 'b' },
-    volumes: [{ location: 'b' }, { location: 'b', snapshots: [{ name: 'copied' }] }],
-    targets: [{ name: 'a' }],
-  });
-  expect([rowOf(tx, rows.a), rowOf(tx, rows.b)]).toMatchObject([{ state: 'diverged', takenAt: undefined }, { state: 'promoting' }]);
-});
+scenario(
+  'a failover takes the volumes along, keeps the rows of the snapshots that the copy lacks with the lost member, and turns the direction',
+  async (tx) => {
+    await snapshot(tx, 'copied');
+    copy(tx);
+    await snapshot(tx, 'late');
+    expect(await failOver(tx, fenceA(tx), toB(tx))).toMatchObject({ from: 'a', to: 'b', lostMs: 17_000, dropped: ['data/late'] });
+    expect(planOf(tx)).toMatchObject({
+      instance: { location: 'b' },
+      volumes: [{ location: 'b' }, { location: 'b', snapshots: [{ name: 'copied' }] }],
+      targets: [{ name: 'a' }],
+    });
+    expect([rowOf(tx, rows.a), rowOf(tx, rows.b)]).toMatchObject([{ state: 'diverged', takenAt: undefined }, { state: 'promoting' }]);
+    expect(rowOf(tx, rows.a).volumes[1]?.snapshots.map(({ left }) => left?.ofVolume.name)).toEqual([undefined, 'late']);
+  },
+);
 
 scenario('a failover needs the fence', async (tx) => {
   copy(tx);
@@ -114,10 +120,45 @@ scenario('a copy that lacks a newly attached volume is not complete', async (tx)
   expect(completeCopies(planOf(tx))).toEqual([]);
 });
 
-scenario('a volume is not taken from a second instance', async (tx) => {
+const insertOther = (tx: Tx, power: string): Promise<unknown> =>
+  insertInstance(tx, {
+    ...{ ...planOf(tx).instance, project: { id: 1, name: 'default' }, profileProject: 'default', name: 'other' },
+    config: { 'volatile.last_state.power': power },
+  });
+
+scenario('a volume is not taken from a second instance that runs', async (tx) => {
   copy(tx);
-  await insertInstance(tx, { ...planOf(tx).instance, project: { id: 1, name: 'default' }, profileProject: 'default', name: 'other' });
+  await insertOther(tx, 'RUNNING');
   await expect(failOver(tx, fenceA(tx), toB(tx))).rejects.toThrow('also attached to instance "other"');
+});
+
+scenario('a stopped second instance gets a mark on the disk whose volume has failed over', async (tx) => {
+  copy(tx);
+  await insertOther(tx, 'STOPPED');
+  await failOver(tx, fenceA(tx), toB(tx));
+  expect(Object.values(getInstance(tx, 'default', 'other').devices).map((disk) => disk['source'])).toContain('data (deleted)');
+});
+
+scenario('an instance that is exempt from the lease is not taken', async (tx) => {
+  copy(tx);
+  insertExemption(tx, rows.id, rows.a);
+  await expect(failOver(tx, fenceA(tx), toB(tx))).rejects.toThrow('does not stop it');
+});
+
+scenario('a failover to the final copy of a shutdown loses nothing, and leaves nothing to save', async (tx) => {
+  copy(tx);
+  beginShutdown(tx, rows.a);
+  addFinalMark(tx, rows.a, 'm1');
+  expect(await failOver(tx, fenceA(tx), toB(tx))).toMatchObject({ lostMs: 0 });
+  expect(rowOf(tx, rows.a)).toMatchObject({ state: 'departed', mark: 'm1' });
+});
+
+scenario('a copy without the final mark is not taken for final', async (tx) => {
+  copy(tx);
+  beginShutdown(tx, rows.a);
+  addFinalMark(tx, rows.a, 'm2');
+  await failOver(tx, fenceA(tx), toB(tx));
+  expect(rowOf(tx, rows.a).state).toBe('diverged');
 });
 
 scenario('a volume does not replace one of the same name', async (tx) => {

@@ -1,5 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import { parseVersioned } from '@incus/base/stored-formats.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import type { StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
@@ -15,9 +16,27 @@ export type ReplicaState = 'copy' | 'promoting' | 'departed' | 'diverged';
 /** Names what a member had when it was lost. */
 export const DIVERGED_MARK = 'diverged';
 
+interface SnapshotRow {
+  readonly name: string;
+  readonly description: string;
+  readonly createdAt: string;
+  readonly expiresAt: string | undefined;
+  readonly config: ConfigMap;
+}
+
+/** The rows of a snapshot that only a lost member has: see `left-snapshots.ts`. */
+export interface LeftSnapshot {
+  readonly ofVolume: SnapshotRow & { readonly volumeId: number };
+  readonly ofInstance?:
+    | (SnapshotRow & { readonly instanceId: number; readonly stateful: boolean; readonly devices: DevicesMap })
+    | undefined;
+  /** By device name, the IDs of the volumes that its disks reached. */
+  readonly disks: Readonly<Record<string, number>>;
+}
+
 export interface CopiedVolume extends Pick<StorageVolumeRecord, 'id' | 'pool' | 'project' | 'name' | 'type' | 'contentType'> {
   /** Rows of `storage_volumes_snapshots`, oldest first. */
-  readonly snapshots: readonly { readonly id: number; readonly name: string }[];
+  readonly snapshots: readonly { readonly id: number; readonly name: string; readonly left?: LeftSnapshot | undefined }[];
   /** The copy has every change that was made to a file before this time, by the source's clock. */
   readonly settledMs?: number | undefined;
 }

@@ -8,6 +8,7 @@ import { unknownEntry } from '../admission/replication-rules.js';
 import { holdersOf, volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
 import { findInstanceById, type InstanceRecord } from '../instances/instances.repository.js';
 import { listServers, type NodeRecord } from '../cluster/nodes.repository.js';
+import { findFinalMarks } from '../cluster/nodes-shutdowns.repository.js';
 import { effectiveProject, findProject } from '../projects/projects.repository.js';
 import { type CopiedVolume, hasReplicaTable, type ReplicaRecord, replicasOf } from './replicas.repository.js';
 import { findStoragePool, type StoragePoolRecord } from '../storage/storage-pools.repository.js';
@@ -87,10 +88,18 @@ export const copiedPart = ({ id, pool, project, name, type, contentType, snapsho
   ...{ id, pool, project, name, type, contentType, snapshots },
 });
 
-/** Why the instance's volumes could not follow it to a member. @param nodeId Undefined: to any member. */
-export function volumeObstacle(view: View, { instance, volumes }: ReplicationPlan, nodeId?: number): string | undefined {
+/** Why the instance's volumes could not move with it to a member. @param nodeId Undefined: to any member. */
+export const volumeObstacle = (view: View, plan: ReplicationPlan, nodeId?: number): string | undefined =>
+  obstacleOf(view, plan, nodeId, () => true);
+
+/** The same for a failover, which takes a volume from a stopped instance. That one cannot start while its member is cut off. */
+export const failoverObstacle = (view: View, plan: ReplicationPlan, nodeId?: number): string | undefined =>
+  obstacleOf(view, plan, nodeId, (id) => findInstanceById(view, id)?.config['volatile.last_state.power'] === 'RUNNING');
+
+function obstacleOf(view: View, plan: ReplicationPlan, nodeId: number | undefined, counts: (id: number) => boolean): string | undefined {
+  const { instance, volumes } = plan;
   for (const volume of volumes.filter(({ type }) => type === 'custom')) {
-    const other = holdersOf(view, volume).find(({ id }) => id !== instance.id);
+    const other = holdersOf(view, volume).find(({ id = 0 }) => id !== instance.id && counts(id));
     // The other instance may be in a project that the reader must not see.
     const who = other?.project === instance.project ? `instance ${quote(other.name)}` : 'an instance of a different project';
     if (other !== undefined)
@@ -100,6 +109,10 @@ export function volumeObstacle(view: View, { instance, volumes }: ReplicationPla
   }
   return undefined;
 }
+
+/** Whether the instance's member was shut down in good order, and this copy has all that it wrote. */
+export const isFinal = (view: View, { instance }: ReplicationPlan, { mark }: ReplicaRecord): boolean =>
+  findFinalMarks(view, instance.nodeId)?.includes(mark) === true;
 
 export type CompleteCopy = ReplicaRecord & { readonly takenAt: string };
 

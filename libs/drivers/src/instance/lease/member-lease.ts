@@ -78,7 +78,7 @@ function readLease(runDir: string): Lease | undefined {
   return { state: boot === bootId() && process.hrtime.bigint() < BigInt(untilNs) ? 'held' : 'expired', epoch };
 }
 
-function contentOf(path: string): string | undefined {
+export function contentOf(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch (error) {

@@ -39,6 +39,7 @@ export class StartChecks {
   /** @throws Fault if the instance runs, or its snapshot rows are inconsistent */
   requireStartable(instance: InstanceRecord): void {
     if (this.runtime.isRunning(instance.id)) throw new Fault('invalid', 'The instance is already running');
+    if (this.runtime.isHostStopping) throw new Fault('unavailable', 'The server is shutting down');
     this.store.readNow((view) => requireDescribable(view, instance));
     const promoting = this.store.readNow((view) => replicasOf(view, instance.id)).find(({ state }) => state === 'promoting');
     if (promoting !== undefined)

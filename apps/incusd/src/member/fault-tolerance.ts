@@ -15,3 +15,10 @@ export function faultTolerance(
   const voters = members.filter(({ kind }) => kind === 'voter');
   return working.filter(({ kind }) => kind === 'voter').length - (Math.floor(voters.length / 2) + 1);
 }
+
+/** Whether the other members keep their quorum without these. @param nodes All members. */
+export function keepsQuorumWithout(status: LogStatus, nodes: readonly NodeRecord[], leaving: readonly number[]): boolean {
+  const gone = new Set(nodes.filter(({ id }) => leaving.includes(id)).map(({ identity }) => identity?.member));
+  const members = status.members.map((member) => (gone.has(member.id) ? { ...member, reachable: false } : member));
+  return faultTolerance({ ...status, members }, nodes) >= 0;
+}

@@ -1,0 +1,77 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, invalid } from '@incus/base/fault.js';
+import type { MemberReboot } from '@incus/api/cluster/reboot.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { changeReboot, listReboots, type RebootRecord, replaceReboots } from '@incus/db/repositories/cluster/nodes-reboots.repository.js';
+import { getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { MembersService } from '../cluster/members/members.service.js';
+import { type Peers, PeersOf } from '../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { StoreOf } from '../store.port.js';
+
+const hasBegun = ({ status }: RebootRecord): boolean => ['evacuating', 'rebooting', 'restoring'].includes(status);
+const isPending = ({ status }: RebootRecord): boolean => status === 'asked' || status === 'waiting';
+
+const isUnderway = (rows: readonly RebootRecord[]): boolean =>
+  rows.some(hasBegun) || (rows.some(isPending) && !rows.some(({ status }) => status === 'failed'));
+
+/** `/1.0/x-reboot`. It only writes the list: `OwnReboot` of each member does the work. */
+@Injectable()
+export class RebootsService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+    @Inject(MembersService) private readonly members: MembersService,
+  ) {}
+
+  async list(): Promise<MemberReboot[]> {
+    const rows = this.peers.gate.has('clusterReboots') ? await this.store.read(listReboots) : [];
+    return rows.map(({ member, status, message }) => ({ member, status, message }));
+  }
+
+  /** @param names Empty: all members. */
+  async begin(names: readonly string[]): Promise<void> {
+    this.requireAvailable();
+    const twice = names.find((name, at) => names.indexOf(name) !== at);
+    if (twice !== undefined) throw invalid(`Member ${quote(twice)} is named twice`);
+    const order = names.length > 0 ? names : [...this.peers.others().map(({ name }) => name), this.thisMember.name];
+    await this.store.transaction(async (tx) => {
+      if (isUnderway(listReboots(tx))) throw conflict('A rolling reboot is running. Wait for it, or run "incus cluster reboot --cancel"');
+      const nodes = order.map((name) => getNode(tx, name));
+      for (const node of nodes) this.requireInService(node);
+      replaceReboots(
+        tx,
+        nodes.map(({ id }) => id),
+      );
+    });
+  }
+
+  /** A member that has begun and answers finishes its own reboot. */
+  async cancel(): Promise<void> {
+    this.requireAvailable();
+    const isAway = ({ nodeId }: RebootRecord): boolean =>
+      this.peers.others().some((node) => node.id === nodeId && !this.peers.isReachable(node));
+    await this.store.transaction(async (tx) => {
+      const rows = listReboots(tx);
+      if (!isUnderway(rows)) throw invalid('No rolling reboot is running');
+      for (const row of rows) {
+        if (isPending(row)) changeReboot(tx, row, { status: 'failed', message: 'Cancelled' });
+        else if (hasBegun(row) && isAway(row))
+          changeReboot(tx, row, { status: 'failed', message: `Cancelled. Run "incus cluster restore ${row.member}" when it is back` });
+      }
+    });
+  }
+
+  private requireAvailable(): void {
+    this.members.requireClustered();
+    this.peers.gate.require('clusterReboots', 'reboot members');
+  }
+
+  /** The restore after the reboot would end somebody else's maintenance. */
+  private requireInService(node: NodeRecord): void {
+    if (node.state !== 'created') throw invalid(`Member ${quote(node.name)} is ${node.state}. Restore it first, or leave it out`);
+    if (!this.peers.isReachable(node)) throw invalid(`Member ${quote(node.name)} does not answer`);
+  }
+}

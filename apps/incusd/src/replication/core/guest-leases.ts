@@ -1,0 +1,91 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { deleteExemption, exemptInstances, insertExemption, isExempt } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
+import { Settings } from '../../config/settings.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { SpecBuilder } from '../../instances/spec/spec-builder.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+
+/**
+ * Puts running guests under this member's lease, and takes them out. A guest is under it for as long as others may take its instance: an
+ * exemption is committed before the guest is taken out, and deleted after it is put back.
+ */
+@Injectable()
+export class GuestLeases {
+  private readonly lease: MemberLease;
+  /** By instance, how many updates are about to complete a copy. */
+  private readonly commits = new Map<number, number>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Settings { paths }: Settings,
+  ) {
+    this.lease = new MemberLease(paths.run, paths.sidecar);
+  }
+
+  /** Call before any instance is started. */
+  start(): void {
+    for (const id of this.store.readNow((view) => exemptInstances(view, this.thisMember.id))) this.specs.leaseExempt.add(id);
+  }
+
+  /** Whether the row and the guest agree with this. After an error they may differ, on the safe side. */
+  isAs(id: number, wantsExemption: boolean): boolean {
+    const hasRow = this.store.readNow((view) => isExempt(view, id, this.thisMember.id));
+    return hasRow === wantsExemption && this.specs.leaseExempt.has(id) === wantsExemption;
+  }
+
+  /** For a guest whose instance has got or lost its replicas. */
+  follow(id: number): Promise<void> {
+    return this.locked(id, async () => this.cover(id));
+  }
+
+  /** @param isWanted Asked with the lock. */
+  exempt(id: number, isWanted: () => boolean): Promise<void> {
+    return this.locked(id, async () => {
+      if (this.commits.has(id) || !isWanted()) return;
+      if (!(await this.store.transaction(async (tx) => insertExemption(tx, id, this.thisMember.id)))) return;
+      this.specs.leaseExempt.add(id);
+      this.cover(id);
+    });
+  }
+
+  endExemption(id: number): Promise<void> {
+    const end = async (): Promise<void> => {
+      this.specs.leaseExempt.delete(id);
+      this.cover(id);
+      await this.store.transaction(async (tx) => deleteExemption(tx, id, this.thisMember.id));
+    };
+    const isHere = this.store.readNow((view) => findInstanceById(view, id))?.nodeId === this.thisMember.id;
+    return isHere ? this.locked(id, end) : end();
+  }
+
+  /** Runs the commit of a copy. A failover can use that copy at once. */
+  async forCommit(id: number, commit: () => Promise<void>): Promise<void> {
+    this.commits.set(id, (this.commits.get(id) ?? 0) + 1);
+    try {
+      if (!this.isAs(id, false)) await this.endExemption(id);
+      await commit();
+    } finally {
+      const left = (this.commits.get(id) ?? 1) - 1;
+      if (left === 0) this.commits.delete(id);
+      else this.commits.set(id, left);
+    }
+  }
+
+  private cover(id: number): void {
+    const instance = this.store.readNow((view) => findInstanceById(view, id));
+    if (instance?.nodeId !== this.thisMember.id) return;
+    this.lease.cover(this.specs.volumeOf(instance).key, this.specs.isLeased(instance) ? this.runtime.leaseEpoch : undefined);
+  }
+
+  /** A start that is under way has decided by the former state. */
+  private locked(id: number, work: () => Promise<void>): Promise<void> {
+    return this.runtime.exclusiveSoon(id, 'update', work, { leavesFiles: true });
+  }
+}

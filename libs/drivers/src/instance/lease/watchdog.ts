@@ -1,0 +1,40 @@
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { contentOf } from './member-lease.js';
+
+/** Longer than the daemon needs to replace a dead fence. Failovers from this member wait so much longer. */
+export const WATCHDOG_MS = 10_000;
+
+/** Asks the fence process to hold the host's watchdog. `native/watchdog.c` describes the files. */
+export class Watchdog {
+  private readonly path: string;
+
+  constructor(private readonly runDir: string) {
+    this.path = join(runDir, 'watchdog');
+  }
+
+  get isRequested(): boolean {
+    return contentOf(this.path) !== undefined;
+  }
+
+  /** `armed`, or why not. Undefined: it is off, or the fence has not answered yet. */
+  get state(): string | undefined {
+    return contentOf(join(this.runDir, 'watchdog-state'))?.trim();
+  }
+
+  /** @param device Undefined: turns it off. @returns Why the device must not be opened. */
+  request(device: string | undefined): string | undefined {
+    const text = device === undefined || cannotBeStopped(device) ? undefined : `${WATCHDOG_MS / 1000} ${device}\n`;
+    if (text === undefined) rmSync(this.path, { force: true });
+    else if (contentOf(this.path) !== text) {
+      writeFileSync(`${this.path}.new`, text, { mode: 0o600 });
+      renameSync(`${this.path}.new`, this.path);
+    }
+    return device !== undefined && text === undefined
+      ? 'its driver has the option nowayout, so it would reset the host during a shutdown'
+      : undefined;
+  }
+}
+
+const cannotBeStopped = (device: string): boolean =>
+  contentOf(`/sys/class/watchdog/${basename(device).replace(/g$/, 'g0')}/nowayout`)?.trim() === '1';
