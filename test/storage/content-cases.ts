@@ -19,7 +19,7 @@ type Contract = Exclude<keyof StorageDriver, 'definition' | 'version' | 'stop' |
 type Method = { [C in Contract]: `${C}.${keyof NonNullable<StorageDriver[C]> & string}` }[Contract];
 
 type BringsNoFiles =
-  | `volumes.${'prepareHandover' | 'inventory'}`
+  | `volumes.${'prepareHandover' | 'inventory' | 'writeBack' | 'revive'}`
   | `pools.${string}`
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
@@ -87,7 +87,8 @@ const WAYS: Record<Exclude<Method, BringsNoFiles | ForVmsOnly | BetweenMembers>,
     return [bed.pathOf(source)];
   },
   'transfers.replicate': async ({ bed, pool, source, target }) => {
-    if (bed.driver.transfers.replicate === undefined) return [];
+    // Between pools it needs the driver's own streams.
+    if (bed.driver.transfers.replicate === undefined || bed.driver.backups === undefined) return [];
     const other = await Bed.make(bed.kind, bed.place, 'origin');
     try {
       await other.driver.volumes.create(other.pool, source, never);

@@ -9,6 +9,7 @@ import { followSchemaLocally } from '@incus/db/store/schema-watch.js';
 import { Store, type StoreOptions } from '@incus/db/store/store.js';
 import { storedFormerNodes, storedPeers } from '@incus/db/repositories/cluster/stored-peers.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { libc } from '@incus/drivers/host/libc.js';
 import { closeProcessBroker, openProcessBroker } from '@incus/drivers/host/programs/process.js';
 import { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js';
 import { ServiceManager } from '@incus/drivers/host/programs/service-manager.js';
@@ -247,6 +248,7 @@ async function runDaemon(given: Flags): Promise<void> {
   await store.close();
   local.close();
   log.info('stopped');
+  process.once('exit', (status) => libc().exitNow(status));
   process.exit(0);
 }
 

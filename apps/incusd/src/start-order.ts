@@ -48,6 +48,7 @@ import { InstanceAutostart } from './instances/startup/instance-autostart.js';
 import { InterruptedUpdates } from './instances/startup/interrupted-updates.js';
 import { InstanceRecovery } from './instances/startup/instance-recovery.js';
 import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-kind.js';
+import { within } from './deadline.js';
 import { Lifecycle, LifecycleOf, type StopRequest } from './lifecycle.js';
 import { Log } from './log.js';
 import { DaemonMetrics } from './metrics/daemon-metrics.js';
@@ -123,16 +124,30 @@ interface Step {
 /** The features of a running daemon. */
 export interface Features {
   readonly steps: readonly Step[];
+  readonly log: Log;
 }
 
 export async function startFeatures(nest: INestApplication, handlers: Handlers): Promise<Features> {
   const steps = stepsOf(nest, handlers);
   for (const step of steps) await step.start?.();
-  return { steps };
+  return { steps, log: nest.get<Log>(Log.token) };
 }
 
-export async function stopFeatures({ steps }: Features, request: StopRequest, drainMs: number): Promise<void> {
-  for (const step of steps.toReversed()) await step.stop?.({ ...request, drainMs });
+/** systemd kills the daemon after a minute, of which the wait for clients may take half. */
+const STOP_MS = 20_000;
+const LATE_STEP_MS = 500;
+
+/**
+ * A step may wait for storage that does not answer. It is then left behind: the next start recovers its work as after a crash.
+ * A shutdown of the host has no limit here, because it waits for guests.
+ */
+export async function stopFeatures({ steps, log }: Features, request: StopRequest, drainMs: number): Promise<void> {
+  const deadlineMs = performance.now() + STOP_MS;
+  for (const step of steps.toReversed()) {
+    const stopped = Promise.resolve(step.stop?.({ ...request, drainMs })).then(() => true);
+    const isDone = await (request.host ? stopped : within(Math.max(LATE_STEP_MS, deadlineMs - performance.now()), stopped));
+    if (isDone === undefined) log.warn({ step: step.constructor.name }, 'stopping without waiting longer for background work');
+  }
 }
 
 /** Steps start from the top and stop from the bottom, so each one can rely on those above it for its whole life. */

@@ -50,15 +50,18 @@ export class SilentPools {
     await this.loop.stop();
   }
 
+  /** Whether this member could take over an instance in the pool. */
   async answers(pool: string): Promise<boolean> {
-    for (let tried = 0; tried < PROBES_MAX && this.silentMs(pool) < KNOWN_SILENT_MS; tried++) if (await this.probe(pool)) return true;
+    for (let tried = 0; tried < PROBES_MAX && this.silentMs(pool) < KNOWN_SILENT_MS && this.mounts.isUsable(pool); tried++) {
+      const answer = await this.mounts.answerOf(pool);
+      if (answer !== 'silence') return answer === 'yes';
+    }
     return false;
   }
 
-  private async probe(pool: string): Promise<boolean> {
-    if (!this.mounts.isUsable(pool)) return false;
-    const { driver, spec } = this.mounts.usable(pool);
-    return (await driver.pools.answers?.(spec)) ?? true;
+  /** An error, such as a missing keyring, says nothing about the disks of running instances. Health reports it. */
+  private async isSilent(pool: string): Promise<boolean> {
+    return (await this.mounts.answerOf(pool)) === 'silence';
   }
 
   private silentMs(pool: string): number {
@@ -73,7 +76,7 @@ export class SilentPools {
       if (STORAGE_DRIVERS.get(driver)?.capabilities(config).fences !== true) continue;
       const askedAtMs = performance.now();
       const isNeeded = this.silentSince.has(name) || this.evacuation.runningIn(name).size > 0;
-      if (!isNeeded || (await this.probe(name))) this.silentSince.delete(name);
+      if (!isNeeded || !(await this.isSilent(name))) this.silentSince.delete(name);
       else if (!this.silentSince.has(name)) this.silentSince.set(name, askedAtMs);
       else if (this.silentMs(name) >= thresholdMs) await this.giveAway(name);
     }
@@ -85,7 +88,7 @@ export class SilentPools {
     const answers = await this.peers.callAll('poolAnswers', { pool }, { skipsWitnesses: true });
     const able = new Set(answers.flatMap(({ node, value }) => (value === true ? [node.name] : [])));
     // The storage may have come back for all members in the meantime.
-    if (able.size === 0 || (await this.probe(pool))) return;
+    if (able.size === 0 || !(await this.isSilent(pool))) return;
     await this.evacuation.giveAway(ids, able, this.stopped.signal);
   }
 }

@@ -37,6 +37,8 @@ export interface Libc {
   sendDatagram(path: string, text: string, descriptor?: number): number;
   /** Sends bytes over a connected unix socket and an open file with them. @returns 0, or the number of the error. */
   sendDescriptor(socket: number, message: Buffer, descriptor: number): number;
+  /** Ends this process at once. `process.exit` waits for the threads of the pool, also for one that waits for a silent disk. */
+  exitNow(status: number): void;
   /** Takes pages out of this process's memory. Those of files come back when they are used. */
   forget(address: bigint, bytes: number): void;
   /** Gives a file blocks up to a length without writing them, in a thread of its own. @returns Whether it worked. */
@@ -99,6 +101,7 @@ export function libc(): Libc {
     ...{ control: 'uint8_t *', controlLength: 'size_t', flags: 'int' },
   });
   const sendmsg = self.func('sendmsg', 'long', ['int', koffi.pointer(header), 'int']);
+  const exitNow = self.func('_exit', 'void', ['int']);
   const madvise = self.func('madvise', 'int', ['uint64_t', 'size_t', 'int']);
   const mount = self.func('mount', 'int', ['str', 'str', 'str', 'unsigned long', 'str']);
   const unmount = self.func('umount2', 'int', ['str', 'int']);
@@ -113,6 +116,7 @@ export function libc(): Libc {
     bindReadOnly: async (source, path) =>
       (await inThread(mount, source, path, '', MS_BIND, '')) && inThread(mount, '', path, '', MS_REMOUNT | MS_BIND | MS_RDONLY, ''),
     unmount: (path, lazily) => inThread(unmount, path, UMOUNT_NOFOLLOW | (lazily ? MNT_DETACH : 0)),
+    exitNow: (status) => void exitNow(status),
     forget: (address, bytes) => void madvise(address, bytes, MADV_DONTNEED),
     getsockopt: (fd, level, name, value) => (getsockopt(fd, level, name, value, [value.length]) === 0 ? 0 : koffi.errno()),
     setsockopt: (fd, level, name, value) => (setsockopt(fd, level, name, value, value.length) === 0 ? 0 : koffi.errno()),

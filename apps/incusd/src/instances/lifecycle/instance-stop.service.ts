@@ -35,11 +35,11 @@ export class InstanceStopService {
     @Inject(StopRecords) private readonly records: StopRecords,
   ) {}
 
-  /** Ends the guest and records the stop. */
-  stop(caller: Caller | undefined, instance: InstanceRecord, how: StopOptions): Promise<void> {
+  /** Ends the guest and records the stop. @param isDoomed See `StopRecord`. */
+  stop(caller: Caller | undefined, instance: InstanceRecord, how: StopOptions, isDoomed = false): Promise<void> {
     return this.whileStopping(instance, async () => {
       await this.endGuest(instance, how);
-      await this.records.record(instance, { caller, event: how.force ? 'instance-stopped' : 'instance-shutdown' });
+      await this.records.record(instance, { caller, event: how.force ? 'instance-stopped' : 'instance-shutdown', isDoomed });
     });
   }
 

@@ -1,13 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { faultFrom } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
 import { EphemeralRemover } from '../core/ephemeral-remover.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { deviceKeysAfterStop } from '../devices/device-rules.js';
+import { attachedVolumes } from '../devices/disk/disk-selectors.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { READY_KEY } from '../spec/volatile-keys.js';
 
@@ -20,6 +23,8 @@ export interface StopRecord {
   readonly startsAgain?: boolean;
   /** An ephemeral instance is not deleted. */
   readonly keepsEphemeral?: boolean;
+  /** The instance is deleted next, so the stop must not fail for its unwritten data. */
+  readonly isDoomed?: boolean;
 }
 
 /** Cleans up after a guest has ended: the host's resources first, then the database. */
@@ -31,6 +36,7 @@ export class StopRecords {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @EphemeralRemover private readonly ephemeral: EphemeralRemover,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
   ) {}
 
   /** Frees what the guest held on the host. The database still says that it runs. */
@@ -46,6 +52,10 @@ export class StopRecords {
     if (!isOurs) return;
     // As in Incus, the stop event follows the deletion event.
     const isDeleted = instance.ephemeral && how.keepsEphemeral !== true;
+    // A move or a shutdown of the host unmounts the volumes, which writes them too.
+    const [written] = await Promise.allSettled(
+      how.startsAgain === true || how.isDoomed === true || isDeleted ? [] : [this.writeBack(instance)],
+    );
     const [removal] = isDeleted ? await Promise.allSettled([this.ephemeral.removeAfterStop(how.caller, instance)]) : [];
     if (removal?.status === 'fulfilled') return this.store.transaction(async (tx) => tx.emit(event));
     await this.store.transaction(async (tx) => {
@@ -59,5 +69,11 @@ export class StopRecords {
     });
     // A failed deletion is reported only after the stop has been recorded.
     if (removal !== undefined) throw removal.reason;
+    if (written?.status === 'rejected')
+      throw faultFrom('The instance is stopped, but its last writes have not reached the storage', written.reason);
+  }
+
+  private async writeBack(instance: InstanceRecord): Promise<void> {
+    await this.volumes.writeBack(this.specs.volumeOf(instance), attachedVolumes(instance));
   }
 }

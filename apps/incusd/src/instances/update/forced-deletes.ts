@@ -37,7 +37,7 @@ export class ForcedDeletes {
       if (wasRunning) {
         const instance = await this.queue.current(given);
         this.check(caller, instance);
-        await this.stops.stop(caller, instance, KILL);
+        await this.stops.stop(caller, instance, KILL, true);
       }
       // The stop deletes an ephemeral instance.
       if (given.ephemeral && current() === undefined) return;

@@ -11,6 +11,7 @@ import {
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
+import { within } from '../../deadline.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
@@ -21,6 +22,8 @@ import { PoolMounts } from '../pools/pool-mounts.js';
 import { Retries } from '../../retries.js';
 import { refOf } from '../core/volume-names.js';
 import { VolumeLocks } from './volume-locks.js';
+
+const STOP_MS = 5_000;
 
 /**
  * Custom volumes in pools where one member at a time can use a volume. The row names that member. It goes to the member whose instance
@@ -50,9 +53,10 @@ export class HeldVolumes {
     this.releaseAll();
   }
 
-  stop(): Promise<void> {
+  /** An unmount waits as long as its storage is silent. The next start releases the volume again. */
+  async stop(): Promise<void> {
     this.unwatch?.();
-    return this.releases.stop();
+    await within(STOP_MS, this.releases.stop());
   }
 
   /** Makes a volume usable on this member. @throws Fault `conflict` while a different member uses it */

@@ -86,6 +86,10 @@ export interface InstanceVolumes {
   concludeMigration(volume: InstanceVolume, attached: readonly AttachedName[], resumes: boolean): Promise<void>;
   /** Recovers the volume's pending changes, and activates it. Call it before the directory is used. @throws Fault that names a volume that is damaged or locked */
   reach(volume: InstanceVolume): Promise<void>;
+  /** Before a start: see `Volumes.revive`. @param attached The instance's custom volumes. */
+  revive(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void>;
+  /** After a stop: see `Volumes.writeBack`. */
+  writeBack(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void>;
   /** Absolute directory; the root file system is `rootfs` below it. */
   path(volume: InstanceVolume): string;
   usageBytes(volume: InstanceVolume): Promise<number | undefined>;

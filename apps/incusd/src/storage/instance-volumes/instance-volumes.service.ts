@@ -25,7 +25,7 @@ import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { clock } from '../../clock.js';
 import { StoreOf } from '../../store.port.js';
-import { capabilitiesOf, requireFreeName } from '../core/usable-pool.js';
+import { capabilitiesOf, requireFreeName, type UsablePool } from '../core/usable-pool.js';
 import { HeldVolumes } from '../custom-volumes/held-volumes.js';
 import { InstanceLinks } from './instance-links.js';
 import type { AttachedName, AttachedVolume, FilledVolume, InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
@@ -231,20 +231,40 @@ export class InstanceVolumesService implements InstanceVolumes {
   }
 
   private heldAmong(attached: readonly AttachedName[]): StorageVolumeRecord[] {
-    return attached
-      .filter(({ pool }) => this.mounts.isUsable(pool) && isExclusivePool(this.mounts.usable(pool).spec))
-      .flatMap(({ pool, project, name }) =>
-        this.store.readNow(
-          (view) =>
-            findStorageVolume(view, { pool, project: effectiveProject(view, project, 'storage.volumes'), type: 'custom', name }) ?? [],
-        ),
-      );
+    return this.rowsOf(attached.filter(({ pool }) => this.mounts.isUsable(pool) && isExclusivePool(this.mounts.usable(pool).spec)));
+  }
+
+  private rowsOf(attached: readonly AttachedName[]): StorageVolumeRecord[] {
+    return attached.flatMap(({ pool, project, name }) =>
+      this.store.readNow(
+        (view) =>
+          findStorageVolume(view, { pool, project: effectiveProject(view, project, 'storage.volumes'), type: 'custom', name }) ?? [],
+      ),
+    );
   }
 
   async reach(volume: InstanceVolume): Promise<void> {
     await this.recovery.beforeUse(instanceSubject(volume));
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.volumes.activate(spec, refOf(volume));
+  }
+
+  async revive(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void> {
+    for (const [{ driver, spec }, ref] of this.onNetwork(volume, attached)) await driver.volumes.revive?.(spec, ref);
+  }
+
+  async writeBack(volume: InstanceVolume, attached: readonly AttachedName[]): Promise<void> {
+    await Promise.all(this.onNetwork(volume, attached).map(async ([{ driver, spec }, ref]) => driver.volumes.writeBack?.(spec, ref)));
+  }
+
+  /** The volumes of an instance that are in usable pools on the network. */
+  private onNetwork(volume: InstanceVolume, attached: readonly AttachedName[]): (readonly [UsablePool, VolumeRef])[] {
+    const isRemote = ({ pool }: { readonly pool: string }): boolean =>
+      this.mounts.isUsable(pool) && this.mounts.usable(pool).driver.definition.remote;
+    return [
+      ...[volume].filter(isRemote).map((root) => [this.mounts.usable(root.pool), refOf(root)] as const),
+      ...this.rowsOf(attached.filter(isRemote)).map((row) => [this.mounts.usable(row.pool), customRef(row)] as const),
+    ];
   }
 
   path(volume: InstanceVolume): string {

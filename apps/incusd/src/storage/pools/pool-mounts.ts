@@ -4,6 +4,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { StoragePoolRecord } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/disks/idmapped-mounts.js';
+import type { PoolAnswer } from '@incus/drivers/storage/contract/pools.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import { holdsVolumes, needsSurrender, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../../config/settings.js';
@@ -136,6 +137,13 @@ export class PoolMounts {
       });
     }
     return { driver, spec: this.specOf(pool) };
+  }
+
+  /** Also of a pool that could not be mounted: its running instances keep their volumes over a restart of the daemon. */
+  async answerOf(name: string): Promise<PoolAnswer> {
+    const pool = this.known.byName().get(name);
+    const driver = pool && this.drivers.find(pool.driver);
+    return pool === undefined || driver === undefined ? 'error' : ((await driver.pools.answers?.(this.specOf(pool))) ?? 'yes');
   }
 
   specOf(pool: Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>): PoolSpec {

@@ -135,7 +135,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     return this.cloneParts(from, path, (trees, source, target) => cloneBriefly(trees, source, target, signal));
   }
 
-  private async cloneParts(from: string, path: string, clone: ClonePart): Promise<void> {
+  protected async cloneParts(from: string, path: string, clone: ClonePart): Promise<void> {
     await this.activate(from);
     if (this.hasDisk(from)) {
       await this.flush(from);

@@ -1,6 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import type { ProcessResult } from '../../host/programs/process.js';
 import { runWithin } from '../programs/programs.js';
+import { REMEDIES, troubleIn } from './ceph-trouble.js';
 
 export type CephProgram = 'ceph' | 'rados' | 'radosgw-admin' | 'rbd';
 
@@ -15,14 +16,17 @@ export const LONG_MS = 24 * 3600 * 1000;
 const LIMIT_MS = 60_000;
 /** Without these a client waits five minutes for a monitor, and for an OSD for ever. */
 const REQUEST_LIMITS = ['--client-mount-timeout=10', '--rados-mon-op-timeout=20', '--rados-osd-op-timeout=20'];
-const SILENCE = /\(110\)|errno 110|timed out/i;
 
 /** Runs Ceph's tools as one user of one cluster. No call waits without limit. */
 export class CephClient {
-  /** @param cluster Empty: `ceph`. @param user Without `client.`. Empty: `admin`. */
+  /**
+   * @param cluster Empty: `ceph`. @param user Without `client.`. Empty: `admin`.
+   * @param isFull Asked when a command has timed out, as a write to a full pool does.
+   */
   constructor(
     readonly cluster: string,
     readonly user: string,
+    private readonly isFull?: () => Promise<boolean>,
   ) {
     this.cluster ||= 'ceph';
     this.user ||= 'admin';
@@ -32,10 +36,12 @@ export class CephClient {
   async run(program: CephProgram, args: readonly string[], { limitMs = LIMIT_MS, signal }: CephOptions = {}): Promise<ProcessResult> {
     const argv = [program, ...args, `--cluster=${this.cluster}`, `--id=${this.user}`, ...REQUEST_LIMITS] as const;
     const result = await runWithin(limitMs, argv, signal);
-    if (result !== undefined && (result.exitCode === 0 || !SILENCE.test(result.stderr))) return result;
+    if (result !== undefined && (result.exitCode === 0 || troubleIn(result.stderr) !== 'silent')) return result;
+    // A caller with a short limit cannot wait for a second question.
+    const trouble = limitMs >= LIMIT_MS && (await this.isFull?.()) === true ? 'full' : 'silent';
     throw new Fault(
       'unavailable',
-      `Ceph cluster "${this.cluster}" did not answer "${program} ${args.join(' ')}" in time. See "ceph status"`,
+      `Ceph cluster "${this.cluster}" did not answer "${program} ${args.join(' ')}" in time. ${REMEDIES[trouble]}`,
     );
   }
 
@@ -56,5 +62,7 @@ export function succeeded(program: string, args: readonly string[], { exitCode, 
   const lines = stderr.split('\n').filter((line) => line.trim() !== '');
   const own = lines.filter((line) => !/^\d{4}-\d\d-\d\dT/.test(line));
   const said = (own.length > 0 ? own : lines).join('; ').slice(-1000);
-  throw new Fault('internal', `Failed to run "${program} ${args.join(' ')}": ${said || `exit status ${exitCode}`}`);
+  const trouble = troubleIn(stderr);
+  const remedy = trouble === undefined ? '' : `. ${REMEDIES[trouble]}`;
+  throw new Fault('internal', `Failed to run "${program} ${args.join(' ')}": ${said || `exit status ${exitCode}`}${remedy}`);
 }

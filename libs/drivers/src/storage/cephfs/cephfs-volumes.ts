@@ -17,6 +17,7 @@ import type {
 import type { PlannedChange, Volumes } from '../contract/volumes.js';
 import { initialOwner, volumePath } from '../layout/volume-layout.js';
 import { commandLine, mountsIn, refuseForeign } from '../trees/foreign-objects.js';
+import { patience, writeBack } from '../trees/write-back.js';
 import { contentPath, requireSupported, snapDirectory, unsupported } from './cephfs-layout.js';
 import type { CephfsParts } from './cephfs-parts.js';
 import { moveLinks, ownSnapshots, pruneLinks } from './snapshot-links.js';
@@ -45,6 +46,11 @@ export class CephfsVolumes implements Volumes {
   /** Callers touch the volume's files next, so this also proves that Ceph answers. */
   activate(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     return this.parts.changes.requireWhole(pool, volume);
+  }
+
+  async writeBack(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    await this.activate(pool, volume);
+    await writeBack(volumePath(pool, volume), patience());
   }
 
   deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void> {

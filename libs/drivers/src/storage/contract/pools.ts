@@ -5,6 +5,9 @@ export interface PoolResources {
   readonly inodes: { readonly used: number; readonly total: number };
 }
 
+/** `error`: the question was refused or could not be asked, as without a keyring. Volumes that are in use may still work. */
+export type PoolAnswer = 'yes' | 'silence' | 'error';
+
 /** Creates, mounts and deletes the pools of one driver. */
 export interface Pools {
   /** @throws Fault `invalid` for an unknown key or an invalid value */
@@ -29,6 +32,6 @@ export interface Pools {
   /** Snapshots that stock Incus and LXD would not find after {@link release}. */
   boundSnapshots(pool: PoolSpec): Promise<SnapshotRef[]>;
   resources(pool: PoolSpec): Promise<PoolResources>;
-  /** Only with the capability `fences`: whether the storage answers this member within two seconds. */
-  answers?(pool: PoolSpec): Promise<boolean>;
+  /** Only with the capability `fences`: whether the storage answers this member within two seconds. It needs no mount. */
+  answers?(pool: PoolSpec): Promise<PoolAnswer>;
 }

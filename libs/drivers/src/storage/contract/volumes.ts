@@ -33,6 +33,10 @@ export interface Volumes {
   activate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /** Writes a new volume and its snapshots to disk, before their source is deleted. */
   flush?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /** In a pool on the network, after an instance has stopped: writes what this host has buffered. @throws Fault if the storage does not take it */
+  writeBack?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
+  /** Before an instance starts: maps and mounts the volume again if it has failed. @throws Fault while a different instance uses it then */
+  revive?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /** Releases what this member holds of the volume and its snapshots, because a different member owns it now. Safe to repeat. */
   deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /**

@@ -27,6 +27,7 @@ import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import { disksOf, inSnapshots, makeFolders, STAGING } from '../layout/volume-layout.js';
+import { devicesFileAdvice, listDevice, unlistDevice } from './devices-file.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   changeVolumes,
@@ -169,7 +170,7 @@ export class LvmBackEnd implements TreeBackEnd {
       await unmountPlace(pool.path);
       isFileInUse = await removeFromGroup(pool);
     }
-    if (!isFileInUse) await detach(pool);
+    if (!isFileInUse) await detachForGood(pool);
     await removeDiskPlaces(pool);
     await removePlace(pool.path);
     if (isOnLoopFile(pool) && !isFileInUse) rmSync(loopFile(pool), { force: true });
@@ -221,7 +222,7 @@ async function takeGroup(pool: PoolSpec, undo: Undo): Promise<void> {
   if ((pool.config['lvm.metadata_size'] ?? '') !== '')
     throw invalid('Cannot specify lvm.metadata_size when using an existing volume group');
   const tags = await tagsOf(group);
-  if (tags === undefined) throw invalid(`The requested volume group ${quote(group)} does not exist`);
+  if (tags === undefined) throw invalid(`The requested volume group ${quote(group)} does not exist${await devicesFileAdvice(group)}`);
   const volumes = await listVolumesOf(group);
   const hasThinPool = isThin(pool) && volumes.some(({ name }) => name === thinPoolOf(pool));
   if (!isTrue(pool.config['lvm.vg.force_reuse'])) {
@@ -239,9 +240,11 @@ async function takeGroup(pool: PoolSpec, undo: Undo): Promise<void> {
 /** Finds the pool's logical volumes, and activates those that are no snapshots. @throws Fault when there is no such group */
 async function claimVolumes(pool: PoolSpec, onProblem: OnProblem): Promise<OwnVolume[]> {
   const [group, owner] = [groupOf(pool), ownerOf(pool)];
-  if (isOnLoopFile(pool)) await attach(pool);
-  const tags = await tagsOf(group);
-  if (tags === undefined) throw new Fault('unavailable', `Volume group ${quote(group)} not found`);
+  const device = isOnLoopFile(pool) ? await attach(pool) : undefined;
+  let tags = await tagsOf(group);
+  // The devices file lacks a loop file that is older than it, or that has moved here.
+  if (tags === undefined && device !== undefined) tags = await listDevice(device).then(() => tagsOf(group));
+  if (tags === undefined) throw new Fault('unavailable', `Volume group ${quote(group)} not found${await devicesFileAdvice(group)}`);
   // One that comes from stock Incus has no label yet.
   if (!tags.includes(owner)) await lvm('vgchange', '--addtag', owner, group);
   const volumes = await listVolumesOf(group);
@@ -308,7 +311,7 @@ async function change(pool: PoolSpec, volumes: readonly LogicalVolume[], ...opti
 async function attachNew(pool: PoolSpec, undo: Undo): Promise<string> {
   await createLoopFile(pool, undo);
   const device = await attach(pool);
-  undo.add('detach the loop file', () => detach(pool));
+  undo.add('detach the loop file', () => detachForGood(pool));
   return device;
 }
 
@@ -319,6 +322,11 @@ const attach = async (pool: PoolSpec): Promise<string> =>
 async function loopDevicesOf(pool: PoolSpec): Promise<string[]> {
   const listed = await runOk(['losetup', '--noheadings', '--output', 'NAME', '--associated', loopFile(pool)]);
   return listed.split(/\s+/).filter((name) => name !== '');
+}
+
+async function detachForGood(pool: PoolSpec): Promise<void> {
+  for (const device of hasLoopFile(pool) ? await loopDevicesOf(pool) : []) await unlistDevice(device);
+  await detach(pool);
 }
 
 async function detach(pool: PoolSpec): Promise<void> {

@@ -4,6 +4,7 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { isBlockDevice, sourceOf, wipeDisk } from '../block/loop-file.js';
+import { devicesFileAdvice, listDevice } from '../lvm/devices-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { groupOf, hasOtherOwner, listVolumesOf, lvm, ownerOf, sizeOption, USED } from '../lvm/logical-volumes.js';
 import { run, runOk } from '../programs/programs.js';
@@ -41,6 +42,7 @@ export async function claimGroup(pool: PoolSpec, undo: Undo, onChecked: () => vo
 
 /** On each further member. It changes nothing on the disk, whatever `source.wipe` says. */
 export async function joinGroup(pool: PoolSpec): Promise<void> {
+  if (isAbsolute(sourceOf(pool)) && isBlockDevice(sourceOf(pool))) await listDevice(sourceOf(pool));
   const group = await requireSharedGroup(groupOf(pool));
   requireSource(pool, group);
   if (!group.tags.includes(USED) || hasOtherOwner(pool, group.tags))
@@ -74,7 +76,7 @@ async function requireFree(pool: PoolSpec, group: Group): Promise<void> {
 /** Other hosts may be using a shared disk, so `source.wipe` destroys no volume group. */
 async function freeDevice(pool: PoolSpec, groups: readonly Group[]): Promise<string> {
   const source = sourceOf(pool);
-  if (!isAbsolute(source)) throw invalid(`The requested volume group ${quote(source)} does not exist`);
+  if (!isAbsolute(source)) throw invalid(`The requested volume group ${quote(source)} does not exist${await devicesFileAdvice(source)}`);
   if (!isBlockDevice(source)) throw invalid(`${quote(source)} is not a block device`);
   const user = groups.find(({ devices }) => devices.includes(realpathSync(source)));
   if (user !== undefined)

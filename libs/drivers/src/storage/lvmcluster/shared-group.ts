@@ -1,6 +1,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
+import { devicesFileAdvice } from '../lvm/devices-file.js';
 import { runWithin } from '../programs/programs.js';
 
 /** A volume group as this host sees it. */
@@ -46,7 +47,10 @@ export const findGroup = async (name: string): Promise<Group | undefined> => (aw
 export async function requireSharedGroup(name: string): Promise<Group> {
   const group = await findGroup(name);
   if (group === undefined)
-    throw new Fault('unavailable', `Volume group ${quote(name)} not found. Check that this server sees the shared disk`);
+    throw new Fault(
+      'unavailable',
+      `Volume group ${quote(name)} not found. Check that this server sees the shared disk${await devicesFileAdvice(name)}`,
+    );
   if (!group.isShared) throw new Fault('unavailable', notShared(name));
   return group;
 }

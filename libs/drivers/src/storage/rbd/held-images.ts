@@ -7,7 +7,7 @@ import { conflict, Fault } from '@incus/base/fault.js';
 import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { FormerHolder, PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
-import { type OnProblem, reporting } from '../programs/programs.js';
+import { type OnProblem, reporting, runWithin } from '../programs/programs.js';
 import { DoubtfulRenames, type SnapshotName } from './doubtful-renames.js';
 import { type Holder, ImageLocks } from './image-locks.js';
 import { isMapped, mapImage, type Mapping, unmap } from './kernel-devices.js';
@@ -46,6 +46,7 @@ export interface Claim {
 /** Commands of Ceph that run side by side when a pool is mounted. */
 export const LANES = 8;
 const CONFIRMED_MS = 5_000;
+const READ_MS = 5_000;
 /** A holder that is letting go gets these pauses before it is asked about, which starts programs on both members and slows it down. */
 const FIRST_PAUSES_MS = [100, 200, 400];
 const HANDOVER_PAUSE_MS = 400;
@@ -266,6 +267,19 @@ export class HeldImages {
     if (hold === undefined) return;
     await this.end(image, hold);
     this.holds.delete(image);
+  }
+
+  /** Makes Ceph drop this member's own mapping of an image that is being deleted. {@link release} removes the entry again. */
+  async fenceSelf(image: string): Promise<void> {
+    const hold = this.holdOf(image);
+    await this.locks.block(hold.address);
+    hold.record = undefined;
+  }
+
+  /** Whether the mapping fails to read, as after Ceph has blocklisted it. A Ceph that is silent does not count. */
+  async isBroken(image: string): Promise<boolean> {
+    const read = await runWithin(READ_MS, ['dd', `if=${this.deviceOf(image)}`, 'iflag=direct', 'bs=4096', 'count=1', 'status=none']);
+    return read !== undefined && read.exitCode !== 0;
   }
 
   /** Unmaps the image, and runs `remove` while it is still locked. */

@@ -31,14 +31,18 @@ export class ImageContent {
   }
 
   /** Takes as long as reading what has changed since the snapshot. */
-  async rollBack(image: string, snapshot: string): Promise<void> {
-    const source = `${image}@${snapshot}`;
+  rollBack(image: string, snapshot: string): Promise<void> {
+    return this.copyFrom(`${image}@${snapshot}`, image, () => this.osd.extents(image, snapshot));
+  }
+
+  /** Gives an image the content of any snapshot. @param changed Where the two may differ, if they have one size. Undefined: anywhere. */
+  async copyFrom(source: string, image: string, changed: () => Promise<readonly Extent[] | undefined>): Promise<void> {
     // A failed unmap may have left the mapping of an earlier snapshot with this name.
     await this.held.release(source);
     try {
       const isSameSize = bytesOf(await this.held.map(source)) === bytesOf(this.held.deviceOf(image));
-      if (isSameSize) await this.copyDifferences(source, image, await this.osd.extents(image, snapshot));
-      else await this.overwrite(image, source);
+      const extents = isSameSize ? await changed() : undefined;
+      await (extents === undefined ? this.overwrite(image, source) : this.copyDifferences(source, image, extents));
     } finally {
       await this.held.release(source);
     }

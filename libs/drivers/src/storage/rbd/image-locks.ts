@@ -49,7 +49,7 @@ export class ImageLocks {
 
   /** For an image that is deleted. */
   async forget(id: string): Promise<void> {
-    await this.unlessMissing('rm', objectOf(id));
+    await this.unlessMissing('rm', objectOf(id), '--force-full');
   }
 
   /** When this resolves, no OSD takes a write of that client after one of a client that starts later. */

@@ -1,10 +1,22 @@
-import { conflict } from '@incus/base/fault.js';
+import { conflict, Fault } from '@incus/base/fault.js';
 import { CephClient, type CephOptions, LONG_MS, succeeded } from '../ceph/ceph-client.js';
-import type { PoolSpec } from '../contract/specs.js';
+import { REMEDIES, troubleIn } from '../ceph/ceph-trouble.js';
+import type { Config, PoolSpec } from '../contract/specs.js';
+import { isAnyFull } from './pool-space.js';
 import { osdPoolOf } from './rbd-names.js';
 
 /** The exit status of `rbd` is the error number. */
 const [ENOENT, EBUSY, EEXIST, EINVAL] = [2, 16, 17, 22];
+
+/** The kernel maps no image with more than 16 ancestors. Reading a snapshot or making a backup adds clones for a while. */
+const ANCESTORS_MAX = 12;
+/** A healthy OSD answers in milliseconds. */
+const WRITE_MS = 1_000;
+const SLOW_WRITE_MS = 10_000;
+
+/** Few features by default, so that old kernels can map the image. */
+export const featuresOf = (config: Config): string[] =>
+  (config['ceph.rbd.features'] || 'layering').split(/[, ]+/).filter((feature) => feature !== '');
 
 export interface RbdSnapshot {
   readonly name: string;
@@ -15,7 +27,7 @@ export interface RbdSnapshot {
 export interface RbdInfo {
   readonly id: string;
   readonly size: number;
-  readonly parent?: { readonly pool: string; readonly image: string; readonly snapshot: string };
+  readonly parent?: { readonly pool: string; readonly image: string; readonly snapshot: string; readonly overlap: number };
 }
 
 export interface Extent {
@@ -33,7 +45,51 @@ export class OsdPool {
 
   /** The user can change while the pool is mounted. */
   get client(): CephClient {
-    return new CephClient(this.pool.config['ceph.cluster_name'] ?? '', this.pool.config['ceph.user.name'] ?? '');
+    const { 'ceph.cluster_name': cluster = '', 'ceph.user.name': user = '' } = this.pool.config;
+    return new CephClient(cluster, user, () => isAnyFull(this.client, this.names));
+  }
+
+  /** With the pool for the data, if there is one. */
+  private get names(): string[] {
+    return [this.name, this.pool.config['ceph.osd.data_pool_name'] ?? ''].filter((name) => name !== '');
+  }
+
+  /** The monitors are asked only if a write stalls: `ceph` takes ten times as long as `rados`. */
+  async isFull(): Promise<boolean> {
+    return !(await this.takesWrites(WRITE_MS)) && isAnyFull(this.client, this.names);
+  }
+
+  /** @throws Fault `unavailable` while Ceph is silent or full */
+  async requireWritable(): Promise<void> {
+    if (await this.takesWrites(SLOW_WRITE_MS)) return;
+    const trouble = (await isAnyFull(this.client, this.names)) ? 'full' : 'silent';
+    throw new Fault('unavailable', `OSD pool "${this.name}" takes no writes. ${REMEDIES[trouble]}`);
+  }
+
+  /** Breaking a lock that does not exist is a write that changes nothing. Any answer will do. */
+  private async takesWrites(limitMs: number): Promise<boolean> {
+    const write = (name: string) =>
+      this.client.run('rados', ['lock', 'break', 'incus-ts.probe', 'none', 'client.0', `--pool=${name}`], { limitMs });
+    return (await Promise.allSettled(this.names.map(write))).every(({ status }) => status === 'fulfilled');
+  }
+
+  /** `rbd rm` passes through the trash. It works in a full pool only if the object of the trash exists already. */
+  async makeTrash(): Promise<void> {
+    const args = ['rbd_trash', `--pool=${this.name}`];
+    if ((await this.client.run('rados', ['stat', ...args])).exitCode === 0) return;
+    const result = await this.client.run('rados', ['create', ...args], { limitMs: SLOW_WRITE_MS });
+    if (!result.stderr.includes('(17)')) succeeded('rados', ['create', ...args], result);
+  }
+
+  /** Whether the image is so far down a chain of clones that it must be flattened. */
+  async isTooDeep(image: string): Promise<boolean> {
+    let name = image;
+    for (let ancestors = 0; ancestors <= ANCESTORS_MAX; ancestors++) {
+      const { parent } = (await this.info(name)) ?? {};
+      if (parent?.pool !== this.name) return false;
+      name = parent.image;
+    }
+    return true;
   }
 
   spec(image: string): string {
@@ -133,7 +189,7 @@ export class OsdPool {
   async removeSnapshot(snapshot: string): Promise<boolean> {
     const args = ['snap', 'rm', this.spec(snapshot), '--no-progress'];
     const result = await this.client.run('rbd', args);
-    if (result.exitCode !== EBUSY && result.exitCode !== ENOENT) succeeded('rbd', args, result);
+    if (![EBUSY, ENOENT].includes(result.exitCode) || troubleIn(result.stderr) !== undefined) succeeded('rbd', args, result);
     return result.exitCode !== EBUSY;
   }
 
@@ -158,17 +214,16 @@ export class OsdPool {
     await this.change(['image-meta', 'set', this.spec(image), key, value]);
   }
 
-  /** Few features by default, so that old kernels can map the image. */
   private format(): string[] {
-    const { 'ceph.rbd.features': features, 'ceph.osd.data_pool_name': data } = this.pool.config;
-    const named = (features || 'layering').split(/[, ]+/).filter((feature) => feature !== '');
-    return [...named.map((feature) => `--image-feature=${feature}`), ...(data ? [`--data-pool=${data}`] : [])];
+    const data = this.pool.config['ceph.osd.data_pool_name'];
+    return [...featuresOf(this.pool.config).map((feature) => `--image-feature=${feature}`), ...(data ? [`--data-pool=${data}`] : [])];
   }
 
   /** @returns false for one of the expected error numbers */
   private async change(args: readonly string[], expected: readonly number[] = [], options?: CephOptions): Promise<boolean> {
     const result = await this.client.run('rbd', args, options);
-    if (!expected.includes(result.exitCode)) succeeded('rbd', args, result);
+    // A missing keyring, and a removal that a full pool has refused, also end with ENOENT.
+    if (!expected.includes(result.exitCode) || troubleIn(result.stderr) !== undefined) succeeded('rbd', args, result);
     return result.exitCode === 0;
   }
 

@@ -5,20 +5,23 @@ import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { fileSystemOf } from '../block/file-systems.js';
 import { recordUse, wasUsed } from '../block/pool-use.js';
+import { succeeded } from '../ceph/ceph-client.js';
 import { cephName } from '../ceph/ceph-keys.js';
 import { isChanged, requireUnchanged } from '../config/volume-config.js';
-import type { PoolResources } from '../contract/pools.js';
+import type { PoolAnswer, PoolResources } from '../contract/pools.js';
 import type { Config, PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { HOLDS } from '../layout/volume-layout.js';
-import type { OnProblem } from '../programs/programs.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
 import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import { commandLine } from '../trees/foreign-objects.js';
 import type { ImageVariant } from '../trees/image-cache.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { ForeignObject } from '../trees/trees.js';
+import { checkFormat, FORMAT_KEYS, tryFormat } from './image-format.js';
 import { LOCK_OBJECTS } from './image-locks.js';
 import { OsdPool } from './osd-pool.js';
+import { spaceOf } from './pool-space.js';
 import { isStaged, isZombieImage, osdPoolOf, placeholderOf, volumesOfImage } from './rbd-names.js';
 import { RbdTrees } from './rbd-trees.js';
 
@@ -67,10 +70,11 @@ export class RbdBackEnd implements TreeBackEnd {
       const what = `Pool '${osd.name}' in cluster '${osd.client.cluster}'`;
       throw invalid(`${what} seems to be in use by another Incus instance. Use 'ceph.osd.force_reuse=true' to force`);
     }
+    await checkFormat(pool);
     recordUse(pool);
     if (images === undefined) {
       await osd.client.ok('ceph', ['osd', 'pool', 'create', osd.name, pool.config['ceph.osd.pg_num'] ?? '32']);
-      undo.add('remove the OSD pool', () => removeOsdPool(osd));
+      undo.add('remove the OSD pool', async () => void (await this.removeOsdPool(osd)));
       await osd.client.ok('rbd', ['pool', 'init', osd.name]);
     }
     await osd.create(placeholder, 0);
@@ -85,6 +89,7 @@ export class RbdBackEnd implements TreeBackEnd {
       return { 'ceph.cluster_name': client.cluster, 'ceph.osd.pool_name': name };
     };
     requireUnchanged(identity(before), identity(pool.config), ['ceph.cluster_name', 'ceph.osd.pool_name']);
+    if (FORMAT_KEYS.some((key) => isChanged(before, pool.config, key))) await tryFormat(pool);
     if (!isChanged(before, pool.config, 'ceph.user.name')) return;
     const osd = new OsdPool(pool);
     await osd.list().catch((error: unknown) => {
@@ -96,6 +101,7 @@ export class RbdBackEnd implements TreeBackEnd {
     const trees = RbdTrees.of(pool, this.copier, onProblem);
     await trees.mount();
     recordUse(pool);
+    await reporting(onProblem, `Failed to prepare pool "${pool.name}" for deletions while it is full`, () => trees.parts.osd.makeTrash());
     return { trees, limits: trees, trash: trees.parts.zombies };
   }
 
@@ -103,25 +109,25 @@ export class RbdBackEnd implements TreeBackEnd {
     if (existsSync(join(pool.path, HOLDS))) await RbdTrees.of(pool, this.copier, this.onProblem).unmount();
   }
 
-  async resources(pool: PoolSpec): Promise<PoolResources> {
-    type Usage = { readonly pools: readonly { readonly name: string; readonly stats: Record<'stored' | 'max_avail', number> }[] };
+  resources(pool: PoolSpec): Promise<PoolResources> {
     const osd = new OsdPool(pool);
-    const name = pool.config['ceph.osd.data_pool_name'] || osd.name;
-    const found = (await osd.client.json<Usage>('ceph', ['df'])).pools.find((one) => one.name === name);
-    if (found === undefined) throw new Fault('unavailable', `"ceph df" does not report OSD pool ${quote(name)}`);
-    // `bytes_used` counts each replica, and `max_avail` does not.
-    return { space: { used: found.stats.stored, total: found.stats.stored + found.stats.max_avail }, inodes: { used: 0, total: 0 } };
+    return spaceOf(osd.client, pool.config['ceph.osd.data_pool_name'] || osd.name);
   }
 
-  async answers(pool: PoolSpec): Promise<boolean> {
+  /** It reads, because a full pool holds writes back on every member. */
+  async answers(pool: PoolSpec): Promise<PoolAnswer> {
     const { client, name } = new OsdPool(pool);
     try {
       const args = ['stat', `rbd_id.${placeholderOf(pool)}`, `--pool=${name}`];
-      return (await client.run('rados', args, { limitMs: ANSWER_MS })).exitCode === 0;
+      return (await client.run('rados', args, { limitMs: ANSWER_MS })).exitCode === 0 ? 'yes' : 'error';
     } catch (error) {
-      if (error instanceof Fault && error.kind === 'unavailable') return false;
+      if (error instanceof Fault && error.kind === 'unavailable') return 'silence';
       throw error;
     }
+  }
+
+  requireWritable(pool: PoolSpec): Promise<void> {
+    return new OsdPool(pool).requireWritable();
   }
 
   hasOtherMembers(pool: PoolSpec): Promise<boolean> {
@@ -182,15 +188,22 @@ export class RbdBackEnd implements TreeBackEnd {
         object.startsWith(LOCK_OBJECTS) ||
         [`rbd_id.${placeholder}`, `rbd_header.${id}`, `rbd_object_map.${id}`].includes(object);
       const isOnlyOurs = (await osd.meta(placeholder))[CREATED_POOL] === 'true' && (await osd.objects()).every(isOurs);
-      await (isOnlyOurs ? removeOsdPool(osd) : osd.remove(placeholder));
+      if (!isOnlyOurs || !(await this.removeOsdPool(osd))) await osd.remove(placeholder);
     } catch (error) {
       if (await this.isMade(pool)) throw error;
     }
   }
+
+  /** @returns false when Ceph forbids it, as it does by default. The empty OSD pool then stays. */
+  private async removeOsdPool({ client, name }: OsdPool): Promise<boolean> {
+    const args = ['osd', 'pool', 'delete', name, name, '--yes-i-really-really-mean-it'];
+    const result = await client.run('ceph', args);
+    const isForbidden = /Error (EPERM|EACCES)/.test(result.stderr);
+    if (isForbidden)
+      this.onProblem(`The empty OSD pool ${quote(name)} stays, because Ceph forbids its deletion`, new Error(result.stderr.trim()));
+    else succeeded('ceph', args, result);
+    return !isForbidden;
+  }
 }
 
 const isReused = (pool: PoolSpec): boolean => isTrue(pool.config['ceph.osd.force_reuse']) || isFalse(pool.config['volatile.pool.pristine']);
-
-async function removeOsdPool({ client, name }: OsdPool): Promise<void> {
-  await client.ok('ceph', ['osd', 'pool', 'delete', name, name, '--yes-i-really-really-mean-it']);
-}

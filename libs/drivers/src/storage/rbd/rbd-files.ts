@@ -1,4 +1,4 @@
-import { chmod, rm } from 'node:fs/promises';
+import { chmod, chown, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
@@ -23,7 +23,7 @@ import {
 import { isMountPoint, makePlace, unmountPlace } from '../block/mounted-places.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import type { CopySource, PoolSpec, VolumeSpec } from '../contract/specs.js';
-import { sourcePath, stagingPath } from '../layout/volume-layout.js';
+import { sourcePath, stagingPath, storedAt } from '../layout/volume-layout.js';
 import { runOk } from '../programs/programs.js';
 import type { TreeLimits } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
@@ -124,6 +124,15 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
   /** What the file system uses. The kernel knows that without asking Ceph. */
   async exclusiveBytes(path: string): Promise<number | undefined> {
     return this.placeAt(path).kind === 'volume' && (await isMountPoint(path)) ? usedBytesAt(path) : undefined;
+  }
+
+  /** After a failed write, a file system refuses all further ones until it is mounted again. Not every kernel shows that in the mount table. */
+  async hasFailed(path: string): Promise<boolean> {
+    if (this.optionsOf(storedAt(this.pool, path)).split(',').includes('ro') || !(await isMountPoint(path))) return false;
+    return chown(path, -1, -1).then(
+      () => false,
+      (error: NodeJS.ErrnoException) => ['EROFS', 'EIO'].includes(error.code ?? ''),
+    );
   }
 
   protected async attach(device: string, path: string, volume: VolumeSpec | undefined): Promise<void> {

@@ -12,7 +12,8 @@ import type { ForeignObject, ForeignSearch } from '../trees/trees.js';
 import type { HeldImages } from './held-images.js';
 import type { ImageContent } from './image-content.js';
 import type { OsdPool } from './osd-pool.js';
-import { isOwnSnapshot, MARKS, type Place, placeAt, READONLY, REWRITTEN } from './rbd-names.js';
+import { isOwnSnapshot, MARKS, type Place, placeAt, READONLY, REWRITTEN, SNAPSHOT } from './rbd-names.js';
+import { copySnapshots } from './snapshot-history.js';
 import type { Zombies } from './zombies.js';
 
 /** What the files and the disks of a mounted pool have in common. */
@@ -97,12 +98,28 @@ export abstract class RbdImages {
     await dropMountCopies(this.pool, path);
   }
 
-  async clone(from: string, path: string, signal: AbortSignal): Promise<void> {
-    await this.cloneImageOf(from, path, signal);
-    if (isFalse(this.pool.config['ceph.rbd.clone_copy'])) {
-      await this.parts.osd.flatten(this.placeAt(path).image, signal);
-      this.parts.zombies.collectLater(this.placeAt(from).image);
-    }
+  /** @param snapshots Of the volume at `from`. The clone gets them too. */
+  async clone(from: string, path: string, signal: AbortSignal, snapshots: readonly string[] = []): Promise<void> {
+    const { osd, held, zombies } = this.parts;
+    const [source, { image }] = [this.placeAt(from).image, this.placeAt(path)];
+    const complete = async (base: string): Promise<boolean> => {
+      // First, because snapshots keep the parent that their image had.
+      const isFlattened = isFalse(this.pool.config['ceph.rbd.clone_copy']) || (await osd.isTooDeep(image));
+      if (isFlattened) await osd.flatten(image, signal);
+      if (snapshots.length > 0) {
+        await held.map(image);
+        await copySnapshots(
+          this.parts,
+          { image, source, base },
+          snapshots.map((name) => SNAPSHOT + name),
+          signal,
+        );
+      }
+      return isFlattened;
+    };
+    let isIndependent = false;
+    await this.cloneImageOf(from, path, signal, async (base) => void (isIndependent = await complete(base)));
+    if (isIndependent) zombies.collectLater(source);
     await this.open(path, storedAt(this.pool, from));
   }
 
@@ -194,12 +211,16 @@ export abstract class RbdImages {
     const isReplaced = kind === 'volume' && existsSync(this.formerOf(path));
     if (kind === 'volume' && !held.isLocked(image)) throw new Fault('conflict', `This server does not hold RBD image "${image}"`);
     await held.renames.undo(image);
+    // In a full pool the unmount, the unmap and the rename all wait for room, so the data has to go first.
+    const isRemoved =
+      kind === 'volume' && !isReplaced && (await osd.isFull()) && (await zombies.removeNow(image, () => held.fenceSelf(image)));
     await this.hide(path);
     await this.dropMountCopies(path);
     this.sealed.delete(path);
     if (kind === 'snapshot') await zombies.retireSnapshot(image, snapshot);
     else if (kind === 'former') await zombies.retireSnapshot(image, MARKS.former);
     else if (isReplaced) await this.changeMarks(image, osd.renameSnapshot(image, MARKS.former, MARKS.undo));
+    else if (isRemoved) await held.release(image);
     else await this.orReach(path, () => held.releaseForGood(image, () => zombies.retireImage(image)));
     if (readdirSync(path).length === 0) rmdirSync(path);
     else await removeTree(path);
@@ -240,11 +261,13 @@ export abstract class RbdImages {
     return { name: `RBD snapshot "${spec}"`, removal: commandLine('rbd', 'snap', 'rm', spec) };
   }
 
-  private async cloneImageOf(from: string, path: string, signal?: AbortSignal): Promise<void> {
+  /** @param then Gets the name of the clone's parent snapshot, which stays until it has ended. */
+  private async cloneImageOf(from: string, path: string, signal?: AbortSignal, then?: (snapshot: string) => Promise<void>): Promise<void> {
     signal?.throwIfAborted();
     const { osd, zombies } = this.parts;
     const { kind, image, snapshot } = this.placeAt(from);
-    const clone = (parent: string): Promise<void> => osd.clone(parent, this.placeAt(path).image);
+    const clone = (parent: string): Promise<void> =>
+      osd.clone(parent, this.placeAt(path).image).then(() => then?.(parent.slice(image.length + 1)));
     const protectAndClone = (parent: string): Promise<void> => osd.protect(parent).then(() => clone(parent));
     makePlace(path);
     if (kind === 'image') return clone(`${image}@${snapshot}`);

@@ -9,7 +9,7 @@ import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places
 import type { Handover } from '../contract/handover.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
-import { disksOf, FOLDERS, makeFolders, STAGING, volumePath } from '../layout/volume-layout.js';
+import { disksOf, FOLDERS, makeFolders, snapshotPath, STAGING, volumePath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { HeldImages, LANES } from './held-images.js';
@@ -137,6 +137,43 @@ export class RbdTrees extends TreesWithDisks {
 
   async inventory(): Promise<VolumeRef[]> {
     return this.candidates(await this.images());
+  }
+
+  /** See `Trees.cloneWithSnapshots`. */
+  cloneWithSnapshots(from: string, path: string, snapshots: readonly string[], signal: AbortSignal): Promise<void> {
+    return this.cloneParts(from, path, (trees, source, target) =>
+      (trees === this.rbdDisks ? this.rbdDisks : this.rbdFiles).clone(source, target, signal, snapshots),
+    );
+  }
+
+  /** See `Trees.showSnapshots`. */
+  showSnapshots(volume: VolumeRef, snapshots: readonly string[]): void {
+    const hasDisk = existsSync(this.placeOf(volumePath(this.pool, volume)));
+    for (const pool of hasDisk ? [disksOf(this.pool), this.pool] : [this.pool])
+      for (const snapshot of snapshots) makePlace(snapshotPath(pool, { ...volume, snapshot }));
+  }
+
+  /** See `Trees.isBroken`. */
+  async isBroken(volume: VolumeRef): Promise<boolean> {
+    const { held } = this.parts;
+    for (const { trees, path, image } of this.volumes.possibleParts(volume)) {
+      if (!held.isLocked(image) || held.isBorrowed(image)) continue;
+      if ((await held.isBroken(image)) || (trees === this.rbdFiles && (await this.rbdFiles.hasFailed(path)))) return true;
+    }
+    return false;
+  }
+
+  /** See `Trees.reattach`. */
+  async reattach(volume: VolumeRef): Promise<void> {
+    try {
+      await this.volumes.withLock(volume, () => this.leave(volume));
+    } catch (error) {
+      // A different instance still uses it, and keeps what it has.
+      for (const { trees, path, image } of this.volumes.possibleParts(volume)) if (this.parts.held.isLocked(image)) await trees.reach(path);
+      this.volumes.made(volume);
+      throw faultFrom(`Volume "${volume.diskName}" has had I/O errors and must be mapped again. Stop all instances that use it`, error);
+    }
+    await this.locate(volume);
   }
 
   /** See `Trees.findImage`. */

@@ -1,10 +1,11 @@
-import type { OnProblem } from '../programs/programs.js';
+import { type OnProblem, within } from '../programs/programs.js';
 import type { ImageLocks } from './image-locks.js';
 import type { OsdPool } from './osd-pool.js';
 import { isOwnSnapshot, isZombieImage, isZombieSnapshot, newZombieImage, newZombieSnapshot } from './rbd-names.js';
 
 /** Ceph removes no image while it counts a client that has died, which it does for 30 s. */
 const RETRY_PAUSES_MS: readonly number[] = [40_000, 600_000, 3600_000];
+const STOP_MS = 2_000;
 
 /**
  * Removes images and snapshots. As in Incus, one that has clones is renamed to a zombie and goes with the last of them. Here every
@@ -72,16 +73,35 @@ export class Zombies {
   /** Removes the zombie snapshots of an image that have no clones, then the image if it is a zombie, and then does so with its parent. */
   async collect(image: string): Promise<void> {
     const isZombie = isZombieImage(image);
+    if ((await this.dropSnapshots(image, isZombie)) && isZombie) await this.remove(image);
+  }
+
+  /**
+   * For a full pool, where a rename would wait for room. Removes the image at once, unless it has clones or foreign snapshots.
+   * @param fence Ends the image's clients: Ceph removes no image that is open.
+   */
+  async removeNow(image: string, fence: () => Promise<void>): Promise<boolean> {
+    if (!(await this.dropSnapshots(image, true))) return false;
+    await fence();
+    await this.remove(image);
+    return true;
+  }
+
+  /** @param isDeleted All of its own snapshots go, and not only the zombies. @returns Whether the image exists, and has none left */
+  private async dropSnapshots(image: string, isDeleted: boolean): Promise<boolean> {
     const snapshots = await this.osd.snapshots(image);
-    if (snapshots === undefined) return;
-    let isNeeded = !isZombie;
-    for (const { name, protected: isProtected } of snapshots) {
+    let isBare = snapshots !== undefined;
+    for (const { name, protected: isProtected } of snapshots ?? []) {
       const snapshot = `${image}@${name}`;
-      const isDead = (isZombie ? isOwnSnapshot(name) : isZombieSnapshot(name)) && !this.pinned.has(name);
+      const isDead = (isDeleted ? isOwnSnapshot(name) : isZombieSnapshot(name)) && !this.pinned.has(name);
       const isFree = isDead && (isProtected === 'false' || (!(await this.osd.hasClones(snapshot)) && (await this.osd.unprotect(snapshot))));
-      if (!isFree || !(await this.osd.removeSnapshot(snapshot))) isNeeded = true;
+      if (!isFree || !(await this.osd.removeSnapshot(snapshot))) isBare = false;
     }
-    const info = isNeeded ? undefined : await this.osd.info(image);
+    return isBare;
+  }
+
+  private async remove(image: string): Promise<void> {
+    const info = await this.osd.info(image);
     if (info === undefined) return;
     await this.locks.forget(info.id);
     await this.osd.remove(image, this.stopped.signal);
@@ -94,8 +114,9 @@ export class Zombies {
     for (let queue; queue !== this.queue; ) await (queue = this.queue);
   }
 
+  /** A command that waits for a silent Ceph is not awaited. The next start collects its image again. */
   async stop(): Promise<void> {
     this.stopped.abort();
-    await this.emptied();
+    await within(STOP_MS, this.emptied());
   }
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { conflict, faultFrom } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { presets, validatePoolConfig } from '../config/volume-config.js';
-import type { PoolResources, Pools } from '../contract/pools.js';
+import type { PoolAnswer, PoolResources, Pools } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';
 import { isReplicaName } from '../layout/replica-names.js';
 import { CONTENT_FOLDERS, isDirectory, listVolumes, makeFolder, makeFolders, OWN_FOLDERS, volumePath } from '../layout/volume-layout.js';
@@ -89,8 +89,8 @@ export class TreePools implements Pools {
     return this.parts.backEnd.resources(pool);
   }
 
-  async answers(pool: PoolSpec): Promise<boolean> {
-    return (await this.parts.backEnd.answers?.(pool)) ?? true;
+  async answers(pool: PoolSpec): Promise<PoolAnswer> {
+    return (await this.parts.backEnd.answers?.(pool)) ?? 'yes';
   }
 
   private async close({ path }: PoolSpec): Promise<void> {

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { DISK_FILE } from '../../disk/disk-file.js';
-import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
-import type { Transfers } from '../contract/transfers.js';
+import type { CopySource, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
+import type { ReplicationOrder, Transfers } from '../contract/transfers.js';
 import { requireNoChildren, type Volumes } from '../contract/volumes.js';
 import { fitArrival } from '../layout/volume-content.js';
 import {
@@ -28,7 +28,7 @@ import {
   type SendOrder,
   type TransferType,
 } from '../transport/volume-transfer.js';
-import { limitInAdvance } from '../trees/back-end.js';
+import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeStreams, TreeParts } from './tree-parts.js';
 import { removeIfEmpty } from './tree-paths.js';
@@ -38,11 +38,26 @@ export class TreeTransfers implements Transfers {
   readonly replicate: Transfers['replicate'];
 
   constructor(
-    private readonly parts: Pick<TreeParts, 'pools' | 'restores' | 'check' | 'sidecar'>,
+    private readonly parts: Pick<TreeParts, 'pools' | 'staging' | 'restores' | 'check' | 'sidecar'>,
     private readonly volumes: Pick<Volumes, 'activate' | 'hasChildren'>,
     private readonly streams: NativeStreams | undefined,
   ) {
-    this.replicate = streams?.replicate?.bind(streams);
+    this.replicate = streams?.replicate?.bind(streams) ?? this.cloneWithSnapshots.bind(this);
+  }
+
+  private async cloneWithSnapshots(pool: PoolSpec, volume: VolumeSpec, source: CopySource, order: ReplicationOrder): Promise<boolean> {
+    const { pools, staging, check } = this.parts;
+    const { snapshots, refresh, signal } = order;
+    if (refresh || snapshots.length === 0 || source.pool.path !== pool.path || 'snapshot' in source.from) return false;
+    const trees = await pools.trees(pool);
+    if (trees.cloneWithSnapshots === undefined) return false;
+    await staging.createVolume(pool, volume, signal, async (open, path) => {
+      await trees.cloneWithSnapshots?.(sourcePath(source), path, snapshots, signal);
+      await check.admit(pool, volume, path, 'pool');
+      await limitTo(open, path, volume);
+    });
+    trees.showSnapshots?.(volume, snapshots);
+    return true;
   }
 
   types(pool: PoolSpec): readonly TransferType[] {

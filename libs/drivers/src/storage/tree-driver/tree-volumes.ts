@@ -6,6 +6,7 @@ import { invariant } from '@incus/base/invariant.js';
 import { Undo } from '@incus/base/undo.js';
 import { diskBytesIn } from '../../disk/disk-file.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { isMountPoint } from '../block/mounted-places.js';
 import { validateVolumeConfig } from '../config/volume-config.js';
 import type {
   Config,
@@ -37,6 +38,7 @@ import {
 } from '../layout/volume-layout.js';
 import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
+import { patience, writeBack } from '../trees/write-back.js';
 import type { OpenPool } from './open-pools.js';
 import type { TreeParts } from './tree-parts.js';
 import { exists, moveIfNeeded, removeIfEmpty } from './tree-paths.js';
@@ -77,6 +79,20 @@ export class TreeVolumes implements Volumes {
 
   async flush(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await (await this.parts.pools.trees(pool)).syncContent?.(volumePath(pool, volume));
+  }
+
+  /** A disk has no buffers once it is closed. */
+  async writeBack(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    const { definition, backEnd } = this.parts;
+    const path = volumePath(pool, volume);
+    if (definition.remote && (await isMountPoint(path))) await writeBack(path, backEnd.requireWritable?.bind(backEnd, pool) ?? patience());
+  }
+
+  async revive(pool: PoolSpec, volume: VolumeRef): Promise<void> {
+    const trees = await this.parts.pools.trees(pool);
+    if ((await trees.isBroken?.(volume)) !== true) return;
+    await this.endFileServers(pool, volume);
+    await trees.reattach?.(volume);
   }
 
   async deactivate(pool: PoolSpec, volume: VolumeRef): Promise<void> {

@@ -1,5 +1,5 @@
 import type { Undo } from '@incus/base/undo.js';
-import type { PoolResources } from '../contract/pools.js';
+import type { PoolAnswer, PoolResources } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef, VolumeSpec } from '../contract/specs.js';
 import { fitArrival } from '../layout/volume-content.js';
 import type { OnProblem } from '../programs/programs.js';
@@ -27,7 +27,9 @@ export interface TreeBackEnd {
   unmount(pool: PoolSpec): Promise<void>;
   resources(pool: PoolSpec): Promise<PoolResources>;
   /** See `Pools.answers`. */
-  answers?(pool: PoolSpec): Promise<boolean>;
+  answers?(pool: PoolSpec): Promise<PoolAnswer>;
+  /** Of a pool on the network. @throws Fault `unavailable` while its storage is silent or full */
+  requireWritable?(pool: PoolSpec): Promise<void>;
 
   /** The parent of the directories that only this member uses (`OWN_FOLDERS`). Default: the pool's directory. */
   ownRoot?(pool: PoolSpec): string;

@@ -46,6 +46,9 @@ export interface Trees {
   cloneBriefly?(from: string, path: string, signal: AbortSignal): Promise<void>;
   /** As {@link clone}, from an unpacked image, which never changes and is cloned often. */
   cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
+  /** As {@link clone}, from a volume, with these of its snapshots. Call {@link showSnapshots} when the clone has its final name. */
+  cloneWithSnapshots?(from: string, path: string, snapshots: readonly string[], signal: AbortSignal): Promise<void>;
+  showSnapshots?(volume: VolumeRef, snapshots: readonly string[]): void;
   /** Whether a clone takes the same short time whatever it holds. */
   readonly clonesAtOnce: boolean;
   /** Whether a snapshot shows all files at one instant, even while they are being written. */
@@ -73,6 +76,10 @@ export interface Trees {
    * to this member. Otherwise it has no directories afterwards, unless this member is creating it.
    */
   locate?(volume: VolumeRef): Promise<void>;
+  /** Whether the device or the file system of a volume has failed in a way that {@link reattach} mends. */
+  isBroken?(volume: VolumeRef): Promise<boolean>;
+  /** Lets go of a volume, and takes it again. */
+  reattach?(volume: VolumeRef): Promise<void>;
   /** See `Volumes.surrender`. */
   surrender?(volume: VolumeRef): Promise<void>;
   /** See `Volumes.prepareHandover`. */

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
+import { attachedVolumes } from '../../devices/disk/disk-selectors.js';
 import { InstanceDevices } from '../../devices/instance-devices.js';
 import { DiskSizes } from '../../guest/disk-sizes.js';
 import { InstanceTemplates } from '../../guest/instance-templates.js';
@@ -26,6 +27,7 @@ export class HostPreparation {
 
   /** @returns The spec that the driver starts. */
   async prepare(instance: InstanceRecord, leaseEpoch: string): Promise<InstanceSpec> {
+    await this.volumes.revive(this.specs.volumeOf(instance), attachedVolumes(instance));
     await this.volumes.reach(this.specs.volumeOf(instance));
     await this.sizes.reconcileRoot(instance.id, { overrides: false });
     // The volume decides whether it is an application container: a copy or a backup may lack the key.
