@@ -1,5 +1,6 @@
 /** What the model allows after some commands have run at the same time. */
 import { isDeepStrictEqual } from 'node:util';
+import { followNames } from './steps/backups.js';
 import type { Step } from './steps/step.js';
 import { type Archive, Impossible, type State, type World } from './world.js';
 
@@ -13,7 +14,11 @@ export interface Attempt {
 export function predict(state: State, steps: readonly Step[], seen: World): State | Impossible {
   const { world, archive } = structuredClone(state);
   try {
-    for (const step of steps) step.effect(world, archive, seen);
+    for (const step of steps) {
+      const before = { ...world, instances: { ...world.instances }, volumes: structuredClone(world.volumes) };
+      step.effect(world, archive, seen);
+      followNames(before, { world, archive }, step);
+    }
     return { world, archive };
   } catch (error) {
     if (error instanceof Impossible) return error;

@@ -59,7 +59,7 @@ export function putVolume(world: World, volume: Volume): void {
 
 export const savedInstancesOf = ({ instanceExports, instanceBackups }: Archive): Instance[] => [
   ...Object.values(instanceExports).map(({ instance }) => instance),
-  ...Object.values(instanceBackups),
+  ...Object.values(instanceBackups).map(({ instance }) => instance),
 ];
 
 export function replaceProfile(instances: readonly Instance[], from: string, to: string): void {

@@ -103,7 +103,7 @@ export interface Archive {
   readonly volumeExports: Record<string, Volume>;
   readonly bucketExports: Record<string, Bucket>;
   /** The latest of each name. */
-  readonly instanceBackups: Record<string, Instance>;
+  readonly instanceBackups: Record<string, SavedInstance>;
   readonly volumeBackups: Record<string, Volume>;
 }
 

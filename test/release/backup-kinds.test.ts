@@ -81,6 +81,26 @@ testIf(machinesAreUsable(), 'needs root and QEMU on x86_64')(
   },
 );
 
+testIf(machinesAreUsable(), 'needs root and QEMU on x86_64')(
+  'a VM comes back with its volumes, and fails its drill without an operating system',
+  () => {
+    incus.ok('init --empty --vm bare -c security.secureboot=false -c limits.memory=256MiB -d root,size=16MiB');
+    incus.ok('storage volume create dir bare-disk --type block size=8MiB');
+    incus.ok('config device add bare disk disk pool=dir source=bare-disk dependent=true');
+    const disk = (): string => inPool('dir', 'custom', 'default_bare-disk', 'root.img');
+    writeFileSync(disk(), 'before', { flag: 'r+' });
+    incus.ok('start bare');
+    incus.ok('backup create offsite bare');
+    incus.ok('stop --force bare');
+    writeFileSync(disk(), 'later!', { flag: 'r+' });
+    incus.ok('backup restore offsite bare --in-place');
+    expect(readFileSync(disk()).toString('latin1', 0, 6)).toBe('before');
+    const { status, stderr } = incus.daemon.incus(['backup', 'drill', 'offsite', 'bare'], { client: 'ours', timeoutMs: 400_000 });
+    expect([status, stderr]).toEqual([1, expect.stringContaining('has no operating system')]);
+    incus.ok('delete bare');
+  },
+);
+
 test('block and ISO volumes come back', () => {
   incus.ok('storage volume create dir disk --type block size=8MiB');
   writeFileSync(inPool('dir', 'custom/default_disk/root.img'), randomBytes(MIB), { flag: 'r+' });

@@ -62,20 +62,13 @@ test('an export has the volumes below the names of their disks, and an import br
   incus.ok('query -X DELETE --wait /1.0/instances/c/backups/b');
 });
 
-test('a repository gets the volumes with their instance, and they are restored first', () => {
+test('a repository gets the volumes with their instance, and a restore beside it creates its own', () => {
   incus.ok(`backup repository create offsite ${folder}/offsite --password-file -`);
   incus.ok('backup create offsite c');
   const backups = incus.backups('offsite');
   expect(backups.map(({ name }) => name).sort()).toEqual(['c', 'v', 'v2']);
-  expect(incus.refused('backup restore offsite c d')).toContain('Restore dependent volume "v" of disk "a" first, as "d-a"');
-  for (const [name, newName] of [
-    ['v', 'd-a'],
-    ['v2', 'd-b'],
-    ['c', 'd'],
-  ]) {
-    const path = `/1.0/x-backup-repositories/offsite/backups/${backups.find((backup) => backup.name === name)?.id}/restore`;
-    incus.ok(`query -X POST --wait ${path} -d`, JSON.stringify({ name: newName }));
-  }
+  incus.ok('backup restore offsite c d --target m1');
+  expect(volumes()).toEqual(expect.arrayContaining(['d-a,m1', 'd-b,m1']));
   incus.ok('start d');
   expect(guest('d', 'cat /a/file')).toBe('second');
   incus.ok('delete --force d');

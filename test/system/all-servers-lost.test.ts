@@ -47,8 +47,10 @@ test('a new server takes the place of a lost one, from its repository and passwo
   expect(ok('list -f csv')).toBe('');
   expect(incus('backup create offsite --server').stderr).toContain('incus backup recover data');
   expect(incus('backup recover data')).toMatchObject({
-    status: 0,
-    stderr: expect.stringMatching(/Images.*\n {2}default\/\w+ tiny\n.*no backup.*\n {2}instance default\/forgotten\n$/),
+    status: 1,
+    stderr: expect.stringMatching(
+      /Images.*\n {2}default\/\w+ tiny\n.*no backup.*\n {2}instance default\/forgotten\nError: Not everything is back.*\n$/,
+    ),
   });
 
   // This client has pinned the certificate of the lost server.

@@ -1,20 +1,23 @@
-/** Backups in a repository. They hold neither snapshots nor the volumes of an instance. */
+/** Backups in a repository. They hold the dependent volumes of an instance, but no snapshots. */
 import { dependentsOf, isInService, putInstance, putVolume } from '../relations.js';
 import {
   add,
   type Archive,
   get,
-  type Instance,
   instanceKey,
   isEmpty,
   type Place,
   REPOSITORY,
   requireThat,
+  type SavedInstance,
+  SHARED_POOL,
+  type State,
+  volumeKey,
   take,
   type Volume,
   type World,
 } from '../world.js';
-import { copyOf } from './copies.js';
+import { copyDependents, copyOf, namingFlags } from './copies.js';
 import { lacksProfile, restored } from './exports.js';
 import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
 
@@ -22,10 +25,26 @@ const nameOfVolume = ({ project, pool, name }: Place): string => `${project}/${p
 const restoringTo = ({ pool, member, project }: Place): string => `--storage ${pool} --target ${member} --target-project ${project}`;
 const requireRepository = ({ repositories }: World): true => get(repositories, REPOSITORY);
 
-function backUpVolume(archive: Archive, volume: Volume): void {
+function backUpVolume({ world, archive }: State, volume: Volume): void {
   const former = archive.volumeBackups[nameOfVolume(volume)];
-  const isAmbiguous = former !== undefined && (former.hints.isAmbiguous === true || former.member !== volume.member);
+  const hasNamesake = Object.values(world.volumes).filter((one) => nameOfVolume(one) === nameOfVolume(volume)).length > 1;
+  const isAmbiguous = hasNamesake || (former !== undefined && (former.hints.isAmbiguous === true || former.member !== volume.member));
   archive.volumeBackups[nameOfVolume(volume)] = { ...volume, snapshots: {}, hints: { isAmbiguous } };
+}
+
+/**
+ * A name leads to the backups of the object that has it now, also to those under its former names. The model knows backups only by name,
+ * so it gives up those of a name that a renamed, moved or restored object has taken.
+ */
+export function followNames(before: World, { world, archive }: State, { command }: Step): void {
+  const isRestore = command.startsWith('backup restore');
+  const changed = <T>(a: Record<string, T>, b: Record<string, T>): [string, T][] => Object.entries(a).filter(([key]) => !(key in b));
+  if (isRestore || changed(before.instances, world.instances).length > 0)
+    for (const [key] of changed(world.instances, before.instances)) delete archive.instanceBackups[key];
+  const gone = changed(before.volumes, world.volumes).map(([, volume]) => nameOfVolume(volume));
+  if (!isRestore && !gone.some((name) => name in archive.volumeBackups)) return;
+  for (const [, volume] of changed(world.volumes, before.volumes))
+    archive.volumeBackups[nameOfVolume(volume)] = { ...volume, hints: { isAmbiguous: true } };
 }
 
 /** The client asks for an ID if different members have backed up volumes of one name. */
@@ -52,13 +71,16 @@ export const deleteRepository = (): Step => ({
   isAlone: true,
 });
 
-export const restoreInstanceBackup = (saved: Instance, place: Place): Step => ({
-  command: `backup restore ${REPOSITORY} ${saved.name} ${place.name} ${restoringTo(place)} ${inProject(saved)}`,
+export const restoreInstanceBackup = ({ instance: saved, volumes }: SavedInstance, place: Place): Step => ({
+  command: `backup restore ${REPOSITORY} ${saved.name} ${place.name} ${restoringTo(place)} ${namingFlags(saved, place.name)} ${inProject(saved)}`,
   effect(world, archive) {
     requireRepository(world);
-    putInstance(world, restored(get(archive.instanceBackups, instanceKey(saved)), place));
+    const latest = get(archive.instanceBackups, instanceKey(saved));
+    const copy = restored(latest.instance, place);
+    putInstance(world, copy);
+    copyDependents(world, copy, latest.volumes, saved);
   },
-  mayFail: (world) => lacksProfile(world, saved) || !isInService(world, place.member),
+  mayFail: (world) => lacksProfile(world, saved) || !isInService(world, place.member) || (place.pool === SHARED_POOL && !isEmpty(volumes)),
 });
 
 export const restoreVolumeBackup = (saved: Place, place: Place): Step => ({
@@ -91,10 +113,9 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
         effect(world, archive) {
           requireRepository(world);
           const instance = get(world.instances, key);
-          for (const volume of Object.values(dependentsOf(world, instance))) backUpVolume(archive, volume);
-          // A dependent volume has a backup of its own, which must be restored first. The model does not do that.
-          if (isEmpty(instance.dependents)) archive.instanceBackups[key] = copyOf(instance, { snapshots: {} });
-          else delete archive.instanceBackups[key];
+          const volumes = structuredClone(dependentsOf(world, instance));
+          for (const volume of Object.values(volumes)) backUpVolume({ world, archive }, volume);
+          archive.instanceBackups[key] = { instance: copyOf(instance, { snapshots: {} }), volumes };
         },
       };
     }),
@@ -107,7 +128,7 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
         command: `backup create ${REPOSITORY} --volume ${place.pool}/${place.name} ${onMember(place)}`,
         effect(world, archive) {
           requireRepository(world);
-          backUpVolume(archive, get(world.volumes, key));
+          backUpVolume({ world, archive }, get(world.volumes, key));
         },
       };
     }),
@@ -115,9 +136,13 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
   'restore a backup': {
     weight: 2,
     route: `POST ${REPOSITORIES}/{name}/backups/{id}/restore`,
-    choose: withRepository((choice) =>
-      restoreInstanceBackup(choice.of(Object.values(choice.archive.instanceBackups)), choice.instancePlace()),
-    ),
+    choose: withRepository((choice) => {
+      const [saved, place] = [choice.of(Object.values(choice.archive.instanceBackups)), choice.instancePlace()];
+      // The restore would attach a volume that has such a name.
+      const names = Object.entries(saved.volumes).map(([disk, { pool }]) => volumeKey({ ...place, pool, name: `${place.name}-${disk}` }));
+      requireThat(!names.some((key) => key in choice.world.volumes), 'free names for the volumes');
+      return restoreInstanceBackup(saved, place);
+    }),
   },
   'restore a backup of a volume': {
     weight: 1,

@@ -67,7 +67,7 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-backup-jobs':
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
     case 'x-backup-repositories':
-      return path[2] === 'backups' || (reads && path.length <= 2) ? undefined : EVERYTHING;
+      return path[2] === 'backups' || path[2] === 'drills' || (reads && path.length <= 2) ? undefined : EVERYTHING;
     case 'x-plans':
       // The plan judges each of its objects.
       return name === 'apply' ? undefined : EVERYTHING;

@@ -5,12 +5,14 @@ import type {
   BackupRepositoriesPost,
   BackupRepository,
   BackupRepositoryPut,
+  BackupRepositoryUnlockPost,
   BackupRepositoryVerifyPost,
 } from '@incus/api/storage/backup-repository.js';
 import {
   BackupRepositoriesPostSchema,
   BackupRepositoryPatchSchema,
   BackupRepositoryPutSchema,
+  BackupRepositoryUnlockPostSchema,
   BackupRepositoryVerifyPostSchema,
 } from '@incus/api/storage/backup-repository.schema.js';
 import { getBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
@@ -22,6 +24,7 @@ import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } fr
 import { StoreOf } from '../store.port.js';
 import { BackupRepositoriesService, COLLECTION } from './backup-repositories.service.js';
 import { JobRunner } from './job-runner.js';
+import { RepositoryUpkeep } from './upkeep/repository-upkeep.js';
 
 const etagOf = ({ name, description, config }: BackupRepository) => [name, description, config];
 
@@ -31,6 +34,7 @@ export class BackupRepositoriesController {
     @StoreOf private readonly store: Store,
     @Inject(BackupRepositoriesService) private readonly repositories: BackupRepositoriesService,
     @Inject(JobRunner) private readonly jobs: JobRunner,
+    @Inject(RepositoryUpkeep) private readonly upkeep: RepositoryUpkeep,
   ) {}
 
   @Get()
@@ -89,6 +93,20 @@ export class BackupRepositoriesController {
   async prune(@CallerOf caller: Caller, @PathName('name') name: string): Promise<Reply> {
     const repository = await this.store.read((view) => getBackupRepository(view, name));
     return accepted(this.jobs.begin({ kind: 'prune', repository, subject: undefined }, { caller }));
+  }
+
+  @Get(':name/expired')
+  async expired(@CallerOf caller: Caller, @PathName('name') name: string): Promise<Reply> {
+    return sync(await this.upkeep.expired(caller, name));
+  }
+
+  @Post(':name/unlock')
+  async unlock(
+    @CallerOf caller: Caller,
+    @PathName('name') name: string,
+    @Json(BackupRepositoryUnlockPostSchema) post: BackupRepositoryUnlockPost,
+  ): Promise<Reply> {
+    return sync(await this.upkeep.unlock(caller, name, post.all));
   }
 
   @Post(':name/verify')

@@ -31,6 +31,14 @@ import { SourceChecks } from './upkeep/source-checks.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ClockOf, clock } from '../clock.js';
 import { BackupDeletions } from './upkeep/backup-deletions.js';
+import { BackupProtections } from './upkeep/backup-protections.js';
+import { BootChecks } from './restoring/boot-checks.js';
+import { InPlaceRestores } from './restoring/in-place-restores.js';
+import { JobWork } from './job-work.js';
+import { RepositoryUpkeep } from './upkeep/repository-upkeep.js';
+import { RestoreOutlook } from './restore-outlook.js';
+import { ScratchInstances } from './restoring/scratch-instances.js';
+import { SetBackups } from './making/set-backups.js';
 
 @Module({
   imports: [InstancesModule, OperationsModule],
@@ -39,23 +47,31 @@ import { BackupDeletions } from './upkeep/backup-deletions.js';
     BackupCatalog,
     BackupDeletions,
     BackupMaker,
+    BackupProtections,
     BackupRepositoriesService,
     BackupRestores,
     BackupScheduler,
+    BootChecks,
     DiskBackups,
     FileBackups,
+    InPlaceRestores,
     JobClaims,
     JobRunner,
     JobWarnings,
+    JobWork,
     MemberChores,
     MemberSettings,
     RecoveryService,
     RecoveryStager,
     RepositoryBackupsService,
     RepositoryPruner,
+    RepositoryUpkeep,
     RepositoryVerifier,
     ResticRunner,
+    RestoreOutlook,
+    ScratchInstances,
     ServerBackups,
+    SetBackups,
     SourceChecks,
     SubjectDescriptions,
     SubjectHolds,
@@ -63,5 +79,6 @@ import { BackupDeletions } from './upkeep/backup-deletions.js';
     TrialRestores,
     { provide: ClockOf.token, useValue: clock },
   ],
+  exports: [RestoreOutlook],
 })
 export class BackupRepositoriesModule {}

@@ -14,6 +14,7 @@ import { isDue, type Job, type JobPlan, keyOf, listJobPlans, openTimeMs, textOf 
 import { MemberChores } from './member-chores.js';
 
 const MINUTE_MS = 60_000;
+const SCHEDULE_KEYS = ['backups.repository', 'backups.schedule', 'backups.drill.schedule'];
 
 /**
  * Once a minute, and when the daemon starts: begins the jobs of this member that are due.
@@ -104,7 +105,7 @@ export class BackupScheduler {
       const repository = findBackupRepository(view, plan.repositoryName);
       const subject = plan.subject && findSubject(view, plan.subject);
       const isSame = (key: string): boolean => subject?.config[key] === plan.subject?.config[key];
-      if (repository?.id !== plan.repository.id || !isSame('backups.schedule') || !isSame('backups.repository')) return undefined;
+      if (repository?.id !== plan.repository.id || !SCHEDULE_KEYS.every(isSame)) return undefined;
       const now = { ...plan, repository, subject };
       return subject?.project === plan.subject?.project && this.chores.isOwn(now) ? now : undefined;
     });

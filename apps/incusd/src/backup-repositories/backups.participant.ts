@@ -2,11 +2,11 @@ import { listBackupJobs } from '@incus/db/repositories/backups/backup-jobs.repos
 import type { View } from '@incus/db/store/store.js';
 import { type Change, type ObjectKind, type Participant, effect } from '../changes/participant.js';
 
-const UNDER_OLD_NAME = { follow: 'The schedule follows the ID. Existing backups keep the name that they were made under' };
+const BY_ID = { follow: 'The schedule and the series of backups follow the ID' };
 
 const STANCES = {
-  rename: UNDER_OLD_NAME,
-  move: UNDER_OLD_NAME,
+  rename: BY_ID,
+  move: BY_ID,
   copy: { ignore: 'A copy that has the keys gets a schedule of its own' },
   restore: { ignore: 'The next backup reads the new content' },
   delete: {
@@ -18,4 +18,4 @@ const STANCES = {
   },
 };
 
-export const BACKUPS: Participant = { tables: ['backup_jobs'], instance: STANCES, volume: STANCES };
+export const BACKUPS: Participant = { tables: ['backup_jobs', 'backup_series'], instance: STANCES, volume: STANCES };

@@ -5,7 +5,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import type { JobPlan } from './jobs/job-plans.js';
 import { JobWarnings } from './jobs/job-warnings.js';
 import { DiskBackups } from './making/disk-backups.js';
-import { TrialRestores } from './restoring/trial-restores.js';
+import { ScratchInstances } from './restoring/scratch-instances.js';
 
 /** This member's share of the work around backups. */
 @Injectable()
@@ -15,7 +15,7 @@ export class MemberChores {
     @PeersOf private readonly peers: Peers,
     @Inject(JobWarnings) private readonly warnings: JobWarnings,
     @Inject(DiskBackups) private readonly disks: DiskBackups,
-    @Inject(TrialRestores) private readonly trials: TrialRestores,
+    @Inject(ScratchInstances) private readonly scratch: ScratchInstances,
   ) {}
 
   /** A job that any member could run is for the first that is online. Should two think so, the claim decides. */
@@ -32,6 +32,6 @@ export class MemberChores {
   /** Removes what is left of disks that have gone, and of interrupted trial restores. */
   async sweep(): Promise<void> {
     await this.disks.sweep();
-    await this.trials.sweep();
+    await this.scratch.sweep();
   }
 }

@@ -1,7 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
-import type { RepositoryBackup, RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
+import type {
+  BackupDrillsPost,
+  RepositoryBackup,
+  RepositoryBackupRestorePost,
+  RepositoryBackupsPost,
+} from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -12,16 +17,19 @@ import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { COLLECTION } from './backup-repositories.service.js';
-import { BackupCatalog } from './core/backup-catalog.js';
+import { BackupCatalog, type FoundBackup } from './core/backup-catalog.js';
 import { demandBackupsOf, repositoryFor, requireGiven } from './core/backup-rights.js';
 import { instanceSubject, SERVER_NAME, type Subject, volumeSubject } from './core/subjects.js';
 import { JobRunner } from './job-runner.js';
-import { dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { planSet } from './making/set-plan.js';
+import { InPlaceRestores } from './restoring/in-place-restores.js';
+import { demandInProject } from '../access/authorizer.js';
+import type { Operation } from '../operations/operation.js';
 
 /** Empty: any. */
 export type BackupFilter = Pick<RepositoryBackupsPost, 'type' | 'name' | 'pool'>;
 
-/** Lists and makes the backups in a repository. */
+/** Lists the backups in a repository, and begins the work on those of one instance or volume. */
 @Injectable()
 export class RepositoryBackupsService {
   constructor(
@@ -30,42 +38,67 @@ export class RepositoryBackupsService {
     @PeersOf private readonly peers: Peers,
     @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
     @Inject(JobRunner) private readonly jobs: JobRunner,
+    @Inject(InPlaceRestores) private readonly inPlace: InPlaceRestores,
   ) {}
 
   async list(caller: Caller, repository: string, wanted: BackupFilter): Promise<RepositoryBackup[]> {
     checkType(wanted.type);
     const volumeProject = this.store.readNow((view) => volumesHome(view, caller.project));
-    return (await this.catalog.list(caller, repository)).filter(({ type, project, name, pool }) => {
+    return (await this.catalog.list(caller, repository)).filter((backup) => {
+      const { type } = backup;
       const kind = type === 'custom' || type === 'server' ? type : 'instance';
-      const isOfProject = kind === 'server' ? wanted.type === kind : project === (kind === 'custom' ? volumeProject : caller.project);
       const fits = (value: string, asked: string): boolean => asked === '' || asked === value;
-      return (caller.allProjects || isOfProject) && fits(kind, wanted.type) && fits(name, wanted.name) && fits(pool, wanted.pool);
+      const isWanted = ({ project, name, pool }: Pick<RepositoryBackup, 'project' | 'name' | 'pool'>): boolean => {
+        const isOfProject = kind === 'server' ? wanted.type === kind : project === (kind === 'custom' ? volumeProject : caller.project);
+        return (caller.allProjects || isOfProject) && fits(name, wanted.name) && fits(pool, wanted.pool);
+      };
+      return fits(kind, wanted.type) && (isWanted(backup) || (backup.owner ? isWanted(backup.owner) : false));
     });
   }
 
-  /** The member that has the instance or volume makes the backup. @param isTargeted The request names this member. */
+  /** @param isTargeted The request names this member. */
   async create(caller: Caller, name: string, post: RepositoryBackupsPost, isTargeted: boolean): Promise<OperationRecord> {
     checkType(post.type);
-    const { repository, subject } = await this.store.read((view) => ({
-      repository: repositoryFor(view, caller, name),
-      subject: this.subjectOf(view, caller, name, post, isTargeted),
-    }));
-    const owner = subject?.nodeId === undefined || subject.nodeId === this.thisMember.id ? undefined : this.peers.find(subject.nodeId);
-    if (owner === undefined) {
-      const dependents = this.store.readNow((view) => this.dependents(view, caller, name, subject));
-      return this.jobs.begin({ kind: subject?.kind ?? 'server', repository, subject }, { caller, full: post.full, dependents }).asStarted;
-    }
-    if (caller.identity.kind === 'member') throw conflict(`${quote(post.name)} is on cluster member ${quote(owner.name)}`);
-    const path = link(caller.project, COLLECTION, name, 'backups');
-    return this.peers.ask<OperationRecord>(owner, { method: 'POST', path, body: post }, caller);
+    const { repository, subject } = await this.store.read((view) => {
+      const found = { repository: repositoryFor(view, caller, name), subject: this.subjectOf(view, caller, name, post, isTargeted) };
+      if (found.subject !== undefined) planSet(view, found.subject, { caller, repository: found.repository });
+      return found;
+    });
+    return this.onMember(caller, subject, { path: [name, 'backups'], body: post }, () =>
+      this.jobs.begin({ kind: subject?.kind ?? 'server', repository, subject }, { caller, full: post.full }),
+    );
   }
 
-  private dependents(view: View, caller: Caller, repository: string, subject: Subject | undefined): Subject[] {
-    return (subject?.kind === 'instance' ? dependentsOf(view, subject.instance) : []).map(({ volume }) => {
-      demandBackupsOf(caller, { ...volume, type: 'custom' });
-      requireGiven(view, volume.project, repository);
-      return volumeSubject(view, volume);
-    });
+  async drill(caller: Caller, name: string, post: BackupDrillsPost): Promise<OperationRecord> {
+    const { repository, subject } = await this.store.read((view) => ({
+      repository: repositoryFor(view, caller, name),
+      subject: this.subjectOf(view, caller, name, { type: 'instance', name: post.name, pool: '', full: false }, false),
+    }));
+    demandInProject(caller, 'can_create_instances', caller.project);
+    this.peers.gate.require('backupSets', 'run a recovery drill');
+    return this.onMember(caller, subject, { path: [name, 'drills'], body: post }, () =>
+      this.jobs.begin({ kind: 'drill', repository, subject }, { caller }),
+    );
+  }
+
+  restoreInPlace(caller: Caller, found: FoundBackup, post: RepositoryBackupRestorePost): Promise<OperationRecord> {
+    this.peers.gate.require('backupSets', 'restore a backup in place');
+    const subject = this.inPlace.targetOf(caller, found, post);
+    const path = [found.repository.name, 'backups', found.backup.id, 'restore'];
+    return this.onMember(caller, subject, { path, body: post }, () => this.inPlace.begin(caller, found, post, subject));
+  }
+
+  /** The member that has the instance or volume does the work. */
+  private async onMember(
+    caller: Caller,
+    subject: Subject | undefined,
+    { path, body }: { readonly path: readonly string[]; readonly body: object },
+    begin: () => Operation,
+  ): Promise<OperationRecord> {
+    const owner = subject?.nodeId === undefined || subject.nodeId === this.thisMember.id ? undefined : this.peers.find(subject.nodeId);
+    if (subject === undefined || owner === undefined) return begin().asStarted;
+    if (caller.identity.kind === 'member') throw conflict(`${quote(subject.name)} is on cluster member ${quote(owner.name)}`);
+    return this.peers.ask<OperationRecord>(owner, { method: 'POST', path: link(caller.project, COLLECTION, ...path), body }, caller);
   }
 
   /** @returns Undefined for the control plane. */

@@ -174,6 +174,8 @@ import { RemotePower } from './lifecycle/remote-power.js';
 import { InstanceHandlers } from './startup/instance-handlers.js';
 import { InstancePlanController } from './instance-plan.controller.js';
 import { MovePreviews } from './migration/move/move-previews.js';
+import { InstanceReplacement } from './in-place/instance-replacement.js';
+import { ReplacementPlanner } from './in-place/replacement-planner.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -273,6 +275,8 @@ import { MovePreviews } from './migration/move/move-previews.js';
     TrialRuns,
     InterruptedUpdates,
     RebuildWriter,
+    ReplacementPlanner,
+    InstanceReplacement,
     MemberCopies,
     MigrationSinkService,
     SinkCreation,
@@ -353,6 +357,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
     InstanceAutostart,
     DiskViews.token,
     InstanceImportService,
+    InstanceReplacement,
     InstanceDeleteService,
     RunningCopies,
     DiskSizes,

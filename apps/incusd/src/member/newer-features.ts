@@ -7,7 +7,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { FIRST_VM_HARDWARE, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { loggingTargets } from '@incus/api/server/logging-config.js';
 import type { CallName } from './internal-calls.js';
-import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
+import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '@incus/api/values/backup-keys.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 
 /*
@@ -103,6 +103,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
   [key('authorization.scriptlet'), 19],
   ...Object.keys(BACKUP_RULES).map((name) => [key(name), 21] as const),
+  ...Object.keys(INSTANCE_BACKUP_RULES).map((name) => [key(name), 24] as const),
   [keysBelow('volume.backups.'), 21],
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
@@ -203,6 +204,8 @@ export const NEWER_FEATURES = {
   browserLogins: 20,
   backupRepositories: 21,
   notifications: 24,
+  // Release 0.2.0 prunes protected backups, misreads the jobs of drills, and ignores `in_place`.
+  backupSets: 24,
   // Release 0.1.0 ignores the headers of these extensions. A stock client would save an empty file as its direct backup.
   backupExtensions: 21,
   // Release 0.2.0 ignores `x_refresh_config` and the overrides of a restore, and keeps the files of a volume that has moved away.

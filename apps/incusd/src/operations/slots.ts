@@ -2,6 +2,7 @@
 export class Slots {
   private running = 0;
   private readonly queue: (() => void)[] = [];
+  private readonly urgent = new WeakSet<() => void>();
 
   /** @param size Asked each time, so it may change. */
   constructor(private readonly size: () => number) {}
@@ -10,8 +11,8 @@ export class Slots {
     return this.queue.length;
   }
 
-  /** @param signal Ends the wait. */
-  async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  /** @param signal Ends the wait. @param isUrgent It goes before the waiting tasks that are not. */
+  async run<T>(signal: AbortSignal, work: () => Promise<T>, isUrgent = false): Promise<T> {
     signal.throwIfAborted();
     await new Promise<void>((resolve, reject) => {
       const leave = (): void => {
@@ -23,7 +24,8 @@ export class Slots {
         resolve();
       };
       signal.addEventListener('abort', leave, { once: true });
-      this.queue.push(enter);
+      if (isUrgent) this.urgent.add(enter);
+      this.queue.splice(isUrgent ? this.queue.findLastIndex((one) => this.urgent.has(one)) + 1 : this.queue.length, 0, enter);
       this.admit();
     });
     try {

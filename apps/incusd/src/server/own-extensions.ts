@@ -73,4 +73,6 @@ export const OWN: readonly string[] = [
   'x_clock',
   // `/1.0/x-notification-targets`: health findings and failovers by e-mail, ntfy and webhooks.
   'x_notifications',
+  // Backups hold the volumes of their instance and follow renames; drills, protected backups, restores in place, `expired` and `unlock`.
+  'x_backup_sets',
 ];

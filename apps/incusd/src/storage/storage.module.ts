@@ -72,6 +72,7 @@ import { VolumeHandlers } from './custom-volumes/volume-handlers.js';
 import { MemberVolumeMoves } from './volume-migration/member-volume-moves.js';
 import { VolumeDeparture } from './volume-migration/volume-departure.js';
 import { VolumePlanController } from './custom-volumes/volume-plan.controller.js';
+import { VolumeReplacements } from './volume-exports/volume-replacements.js';
 
 export const storageDriversProvider = {
   provide: StorageDriversOf.token,
@@ -153,6 +154,7 @@ const dependents = [
     VolumeSnapshotKind,
     VolumeFiles,
     VolumeImportService,
+    VolumeReplacements,
     VolumeSnapshotsService,
     HeldVolumes,
     RemoteVolumesReconciler,
@@ -177,6 +179,7 @@ const dependents = [
     VolumeSnapshotKind,
     VolumeFiles,
     VolumeImportService,
+    VolumeReplacements,
     VolumeHandlers,
     VolumeSnapshotsService,
     VolumeLocks,

@@ -29,7 +29,7 @@ import { HEALTH_CHECK_RULES } from './health-check.js';
 import { replicationIntervalError, replicationMaxAgeError, replicationMembersError } from './replication-config.js';
 import { credentialError, isSystemdCredentialKey } from './systemd-credentials.js';
 import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
-import { BACKUP_RULES } from '../values/backup-keys.js';
+import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '../values/backup-keys.js';
 import { OCI_RULES } from './oci-config.js';
 
 export interface InstanceConfigKey {
@@ -165,7 +165,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'security.nesting': any(optional(isBool), { isLive: true }),
   'security.protection.delete': any(optional(isBool), { isLive: true }),
   'security.protection.start': any(optional(isBool), { isLive: true }),
-  ...Object.fromEntries(Object.entries(BACKUP_RULES).map(([key, check]) => [key, any(check)])),
+  ...Object.fromEntries(Object.entries({ ...BACKUP_RULES, ...INSTANCE_BACKUP_RULES }).map(([key, check]) => [key, any(check)])),
   ...Object.fromEntries(Object.entries(HEALTH_CHECK_RULES).map(([key, check]) => [key, any(check, { isLive: true })])),
   'security.tags': any(optional(securityTags), { isLive: true }),
   'placement.label': any(optional(isPlacementLabel), { isLive: true }),

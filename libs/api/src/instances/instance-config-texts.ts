@@ -1,5 +1,5 @@
 import type { KeyTexts } from '../values/key-text.js';
-import { BACKUP_TEXTS } from '../values/backup-keys.js';
+import { BACKUP_TEXTS, INSTANCE_BACKUP_TEXTS } from '../values/backup-keys.js';
 import { HEALTH_CHECK_TEXTS } from './health-check.js';
 
 /**
@@ -41,6 +41,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
     '`false`',
   ],
   ...BACKUP_TEXTS,
+  ...INSTANCE_BACKUP_TEXTS,
   ...HEALTH_CHECK_TEXTS,
   'security.tags': [
     'Tags, separated by commas, that are written to [OpenFGA](../access/identity.md#openfga) for other tools. They grant nothing.',

@@ -34,6 +34,8 @@ export interface RecoveryPlan extends RecoveryNotices {
   members: RecoveryMember[];
   /** Volumes first, then instances in the order of their start. */
   steps: RecoveryStep[];
+  /** The instances and volumes that have no backup. Version 0.2.0 only has them in `notices`. */
+  lost?: string[];
 }
 
 /** The settings that a member had in its own database. */

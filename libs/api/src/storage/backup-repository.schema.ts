@@ -1,5 +1,8 @@
-import { type Shape, configMap, devicesMap, flag, patch, struct, text } from '../values/go-json.schema.js';
+import { type Shape, configMap, devicesMap, flag, nullableTexts, patch, struct, text } from '../values/go-json.schema.js';
 import type {
+  BackupDrillsPost,
+  BackupRepositoryUnlockPost,
+  RepositoryBackupPatch,
   BackupRepositoriesPost,
   BackupRepositoryPut,
   BackupRepositoryVerifyPost,
@@ -18,5 +21,10 @@ export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestoreP
   pool: text,
   config: configMap,
   devices: devicesMap,
+  profiles: nullableTexts,
+  in_place: flag,
 });
 export const BackupRepositoryVerifyPostSchema = struct<BackupRepositoryVerifyPost>({ restore: flag, name: text, repair: flag });
+export const BackupRepositoryUnlockPostSchema = struct<BackupRepositoryUnlockPost>({ all: flag });
+export const BackupDrillsPostSchema = struct<BackupDrillsPost>({ name: text });
+export const RepositoryBackupPatchSchema = patch<RepositoryBackupPatch>({ protected: flag });

@@ -48,7 +48,7 @@ export interface RepositoryBackup {
   project: string;
   name: string;
   pool: string;
-  /** The same for all backups of one instance or volume, and different for a later one of the same name. The host in restic. */
+  /** The same for all backups of one instance or volume, whatever its name, and different for a later one of that name. The host in restic. */
   series: string;
   /** The member that made it. */
   location: string;
@@ -58,6 +58,36 @@ export interface RepositoryBackup {
   size: number;
   /** Of files: the bytes that it added to the repository. Of disks: the bytes of its new blocks, before compression. */
   added: number;
+  /** Where its instance or volume is now. Null: it is gone. This field and those below need the extension `x_backup_sets`. */
+  owner?: { project: string; name: string; pool: string } | null;
+  /** The `volatile.writer` of the server that made it. */
+  writer?: string;
+  /** A different server has made it since this one began to use the repository. */
+  foreign?: boolean;
+  /** No prune removes it, and it cannot be deleted. */
+  protected?: boolean;
+  /** The same for the backups of an instance and its volumes that show one instant. Empty for a backup by itself. */
+  set?: string;
+  /** Of an instance: the volumes in its set. */
+  volumes?: BackupVolume[];
+  /** Of an instance: the attached volumes that are not in its set, as `POOL/NAME`. */
+  left_out?: string[];
+}
+
+export interface BackupVolume {
+  /** The disk that it was attached by. */
+  device: string;
+  pool: string;
+  name: string;
+  series: string;
+  dependent: boolean;
+  /** The ID of its backup. Empty: that is gone or damaged, and the set is incomplete. */
+  backup: string;
+}
+
+/** `PATCH /1.0/x-backup-repositories/{name}/backups/{id}`. An operation. */
+export interface RepositoryBackupPatch {
+  protected: boolean;
 }
 
 /** `POST /1.0/x-backup-repositories/{name}/backups`. An operation, with {@link BackupProgress}, and at the end `backup`: the new backup. */
@@ -85,6 +115,27 @@ export interface RepositoryBackupRestorePost {
   /** Keys and device options that replace those of the instance in the backup. An empty value removes one. */
   config?: ConfigMap;
   devices?: DevicesMap;
+  /** Replaces the profiles of the instance in the backup. */
+  profiles?: string[] | null;
+  /** Gives the data back to its `owner`, a stopped instance or an unused volume, instead of creating one. */
+  in_place?: boolean;
+}
+
+/** `POST /1.0/x-backup-repositories/{name}/drills`. An operation that fails if the latest backup does not restore and boot. */
+export interface BackupDrillsPost {
+  /** An instance in the `project` of the request. */
+  name: string;
+}
+
+/** `POST /1.0/x-backup-repositories/{name}/unlock` removes the stale locks, and answers with {@link RepositoryLocks}. */
+export interface BackupRepositoryUnlockPost {
+  /** Also those that were renewed in the last half hour. Refused while a job of the repository runs. */
+  all: boolean;
+}
+
+export interface RepositoryLocks {
+  removed: number;
+  left: number;
 }
 
 /** In the metadata of the operations. */
@@ -95,19 +146,20 @@ export interface BackupProgress {
 
 /**
  * `POST /1.0/x-backup-repositories/{name}/verify`. An operation whose metadata has `checks` at the end. It fails if one of them did.
- * `POST …/prune`, without a body, is the operation that applies `backups.keep` and frees the space.
+ * `POST …/prune`, without a body, is the operation that applies `backups.keep` and frees the space. Its metadata has `expired`, the
+ * number of backups that it has removed. `GET …/expired` lists those, and removes nothing.
  */
 export interface BackupRepositoryVerifyPost {
   /** Also restores the latest backup of each instance of the request's project into a scratch instance, starts it and deletes it. */
   restore: boolean;
   /** Only this instance is restored. */
   name: string;
-  /** Lets restic drop damaged data, so that the next backups store it again. */
+  /** Lets restic drop damaged data, so that the next backups store it again. Accepts that missing backups are gone. */
   repair: boolean;
 }
 
 export interface BackupCheck {
-  /** `repository`: all data is read. `backup`: a backup that cannot be read. `source`: a disk against its backup. `restore`: a trial. */
+  /** `repository`: all data is read. `backup`: one that is missing or cannot be read. `source`: a disk against its backup. `restore`: a trial. */
   kind: 'repository' | 'backup' | 'source' | 'restore';
   /** For people, such as `default/web`. */
   subject: string;
@@ -123,8 +175,8 @@ export interface BackupCheck {
  */
 export interface BackupJob {
   repository: string;
-  /** `prune` and `verify` are jobs of the repository. They and `server` are listed for administrators, with `all-projects`. */
-  type: BackupSubjectType | 'prune' | 'verify';
+  /** `prune` and `verify` are jobs of the repository. They and `server` are listed for administrators, with `all-projects`. A `drill` names its instance. */
+  type: BackupSubjectType | 'prune' | 'verify' | 'drill';
   project: string;
   name: string;
   pool: string;

@@ -2,7 +2,7 @@
 import { scheduleError } from './cron.js';
 import { quote } from './go-text.js';
 import { keepPolicyError } from './keep-policy.js';
-import { type Check, isBool, optional } from './value-checks.js';
+import { type Check, inRange, isBool, oneOf, optional } from './value-checks.js';
 
 const ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly', '@annually', '@yearly', '@never'];
 
@@ -28,4 +28,23 @@ export const BACKUP_TEXTS = {
   ],
   'backups.repository': ['The backup repository for `backups.schedule` and `backups.keep`.', 'none'],
   'backups.schedule': ['Schedule for backups to `backups.repository`: a cron expression, or `@hourly`, `@daily` and so on.', 'never'],
+} as const;
+
+/** Those that only instances and profiles have. */
+export const INSTANCE_BACKUP_RULES = {
+  'backups.drill.schedule': isBackupSchedule,
+  'backups.drill.timeout': optional(inRange(1, 86_400)),
+  'backups.volumes': optional(oneOf('dependent', 'attached')),
+} as const satisfies Readonly<Record<string, Check>>;
+
+export const INSTANCE_BACKUP_TEXTS = {
+  'backups.drill.schedule': [
+    'Schedule for [recovery drills](../protection/backups.md#recovery-drills) from `backups.repository`.',
+    'never',
+  ],
+  'backups.drill.timeout': ['Seconds in which the copy in a drill must pass its health check, or its agent must answer.', '`300`'],
+  'backups.volumes': [
+    'The custom volumes that a backup of the instance holds: the `dependent` ones, or all `attached` ones.',
+    '`dependent`',
+  ],
 } as const;

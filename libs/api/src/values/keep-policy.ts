@@ -32,3 +32,17 @@ export function keepRulesOf(value: string): readonly KeepRule[] {
   const parsed = parse(value);
   return typeof parsed === 'string' ? [] : parsed;
 }
+
+/** A policy that keeps all that either does. It is `first` itself if that is enough. */
+export function widerPolicy(first: string, second: string): string {
+  const [own, others] = [keepRulesOf(first), keepRulesOf(second)];
+  if (own.length === 0) return first;
+  // An empty value would give way to that of a profile.
+  if (others.length === 0) return '999999';
+  const countOf = (rules: readonly KeepRule[], unit: KeepRule['unit']): number => rules.find((rule) => rule.unit === unit)?.count ?? 0;
+  if (others.every(({ unit, count }) => countOf(own, unit) >= count)) return first;
+  return Object.entries(UNITS)
+    .map(([letter, unit]) => ({ letter, count: Math.max(countOf(own, unit), countOf(others, unit)) }))
+    .flatMap(({ letter, count }) => (count === 0 ? [] : `${count}${letter}`))
+    .join(',');
+}

@@ -50,6 +50,8 @@ const EMPTIED = [
   ...['instances', 'storage_volumes', 'images', 'replicas', 'warnings', 'nodes_evacuations', 'nodes_fences', 'nodes_leases'],
   ...['nodes_shutdowns', 'nodes_reboots'],
   ...['nodes_tokens', 'certificates_tokens', 'auth_login_links', 'backup_recovery'],
+  // The lost servers may have pruned since their database was backed up.
+  'backup_records',
 ];
 
 /** Leaves in the file only what the successor has, and records the rest as `items`. */
@@ -61,7 +63,7 @@ export function prepareForSuccessor(path: string, successor: Successor, items: r
       connection.run('DELETE FROM storage_buckets WHERE node_id IS NOT NULL');
       connection.run('DELETE FROM nodes WHERE id <> ?', nodeId);
       connection.run('UPDATE nodes SET state = 0, address = coalesce(?, address)', address ?? null);
-      connection.run('UPDATE backup_jobs SET runner_id = NULL, started_at = NULL');
+      connection.run("UPDATE backup_jobs SET runner_id = NULL, started_at = NULL, backup = ''");
       // Their creation or deletion had not finished.
       connection.run('DELETE FROM storage_pools WHERE state <> 1');
       for (const pool of pools) replacePool(connection, nodeId, pool);

@@ -25,6 +25,7 @@ afterAll(async () => {
 const STAYS = [
   'auth_groups_roles',
   'backup_jobs',
+  'backup_series',
   'certificates_projects',
   'certificates_tokens_projects',
   'instances_failovers',

@@ -34,10 +34,11 @@ export async function cleanMappedPages(directory: string, signal: AbortSignal): 
 
 /**
  * Makes restic read again the files that have changed since a time: later writes to their mapped pages may have left no trace. It sets
- * their access times, which changes their ctimes.
+ * their access times, which changes their ctimes. That fails for append-only and immutable files, which cannot be mapped for writing.
  */
 export async function markChangedFiles(directory: string, since: Date, signal: AbortSignal): Promise<void> {
-  const touch = ['-execdir', 'touch', '--no-dereference', '--no-create', '-a', '--', '{}', '+'];
+  const script = `! touch --no-dereference --no-create -a -- "$@" 2>&1 | grep -v ': Operation not permitted$' >&2`;
+  const touch = ['-execdir', 'sh', '-c', script, 'sh', '{}', '+'];
   // find refuses a PATH with a relative directory.
   await runOk([...changedSince(directory, since), ...touch], { env: { PATH: '/usr/bin:/bin' }, signal, stallMs: WALK_MS_MAX });
 }

@@ -33,6 +33,26 @@ export function complaintOf(line: string): { readonly text: string; readonly isO
   return { text: parts.length === 0 ? line : parts.join(': '), isOfFile: parsed.message_type === 'error' };
 }
 
+const NAMED_PATHS_MAX = 3;
+
+/** Paths of more than 4096 bytes, which restic can neither read nor write. */
+export class LongPaths {
+  private readonly beginnings = new Set<string>();
+
+  /** @returns Whether the complaint is about such a path. */
+  note(text: string): boolean {
+    if (!text.endsWith(': file name too long')) return false;
+    if (this.beginnings.size < NAMED_PATHS_MAX) this.beginnings.add(`${/\/volume(\/.{0,120})/su.exec(text)?.[1] ?? ''}…`);
+    return true;
+  }
+
+  /** For people. Empty without any. */
+  get text(): string {
+    const shown = [...this.beginnings].map((path) => JSON.stringify(path)).join(', ');
+    return shown === '' ? '' : `Files are left out because their paths are too long: ${shown}`;
+  }
+}
+
 /** Undefined for a line that is no JSON object. */
 export function jsonOf(line: string): object | undefined {
   if (!line.startsWith('{')) return undefined;

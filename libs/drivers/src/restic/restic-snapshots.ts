@@ -20,7 +20,7 @@ export interface ResticSnapshot extends SnapshotLabels, SnapshotSizes {
 }
 
 /** About 150,000 snapshots. */
-const LIST_BYTES_MAX = 128 * 1024 ** 2;
+export const LIST_BYTES_MAX = 128 * 1024 ** 2;
 /** A back end that takes connections and never answers makes restic wait for ever. */
 const LIST_MS_MAX = 180_000;
 
@@ -36,10 +36,10 @@ const SnapshotSchema = z.object({
 
 /**
  * Oldest first. It takes no lock, so it also works during a prune and in a full repository.
- * @param tags Those that a snapshot has all.
+ * @param tags A snapshot has at least one of them.
  */
 export async function listSnapshots(restic: Restic, tags: readonly string[], signal: AbortSignal): Promise<ResticSnapshot[]> {
-  const args = ['snapshots', '--json', '--no-lock', '--tag', tags.join(',')];
+  const args = ['snapshots', '--json', '--no-lock', ...tags.map((tag) => `--tag=${tag}`)];
   const text = await inTime(restic, signal, (bounded) => restic.output(args, { signal: bounded }, LIST_BYTES_MAX));
   return (z.array(SnapshotSchema).nullable().parse(JSON.parse(text.toString())) ?? [])
     .map(({ id, time, hostname, tags, summary }) => ({

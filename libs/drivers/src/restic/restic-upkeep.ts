@@ -1,7 +1,11 @@
+import { lstat, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { z } from 'zod';
 import type { KeepRule } from '@incus/api/values/keep-policy.js';
+import { ifPresent } from '../host/files/if-present.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
 import { failedBy, ResticFault } from './restic-complaints.js';
-import { inTime } from './restic-snapshots.js';
+import { inTime, LIST_BYTES_MAX, type SnapshotLabels } from './restic-snapshots.js';
 
 type Waiting = Pick<ResticRun, 'signal' | 'onLocked'>;
 
@@ -29,6 +33,26 @@ export const openRepository = (restic: Restic, signal: AbortSignal): Promise<voi
 export const removeStaleLocks = (restic: Restic, signal: AbortSignal): Promise<void> =>
   inTime(restic, signal, (bounded) => restic.run(['unlock'], { signal: bounded }));
 
+/** Also those of programs that are at work. */
+export const removeAllLocks = (restic: Restic, signal: AbortSignal): Promise<void> =>
+  inTime(restic, signal, (bounded) => restic.run(['unlock', '--remove-all'], { signal: bounded }));
+
+export async function countLocks(restic: Restic, signal: AbortSignal): Promise<number> {
+  const listed = await inTime(restic, signal, (bounded) =>
+    restic.output(['list', 'locks', '--no-lock'], { signal: bounded }, LIST_BYTES_MAX),
+  );
+  return listed.toString().split('\n').filter(Boolean).length;
+}
+
+/** Resolves when the repository has answered, and has granted a lock as for a backup. */
+export const untilUnlocked = (restic: Restic, run: Waiting): Promise<void> => restic.run(['cat', 'config'], run);
+
+/** Stores a snapshot that only carries its labels. */
+export function saveMark(restic: Restic, { host, tags }: SnapshotLabels, run: Waiting): Promise<void> {
+  const prepare = (folder: string) => writeFile(join(folder, 'mark'), '').then(() => ({}));
+  return restic.run(['backup', '--force', `--host=${host}`, `--tag=${tags.join(',')}`, 'mark'], { ...run, prepare });
+}
+
 /** Opens the repository, and creates it if it does not exist. @throws ResticFault */
 export async function openOrCreate(restic: Restic, signal: AbortSignal): Promise<void> {
   try {
@@ -39,19 +63,25 @@ export async function openOrCreate(restic: Restic, signal: AbortSignal): Promise
   }
 }
 
-/** Of each host's snapshots with the tag and those of `restic`, removes those that no rule keeps. */
-export async function applyRules(
+const GroupsSchema = z.array(z.object({ remove: z.array(z.object({ id: z.string() })).nullish() })).nullable();
+
+/** Of each host's snapshots with the tag and those of `restic`, the IDs of those that no rule keeps. It changes nothing. */
+export async function expiredSnapshots(
   restic: Restic,
   { hosts, tag, rules }: { readonly hosts: readonly string[]; readonly tag: string; readonly rules: readonly KeepRule[] },
-  run: Waiting,
-): Promise<void> {
+  signal: AbortSignal,
+): Promise<string[]> {
+  const common = ['forget', '--dry-run', '--no-lock', '--json', '--group-by', 'host', `--tag=${[tag, ...restic.tags].join(',')}`];
   const keep = rules.map(({ unit, count }) => `--keep-${unit}=${count}`);
-  for (const batch of batchesOf(hosts))
-    await forget(
-      restic,
-      ['--group-by', 'host', `--tag=${[tag, ...restic.tags].join(',')}`, ...batch.map((host) => `--host=${host}`), ...keep],
-      run,
-    );
+  const expired: string[][] = [];
+  for (const batch of batchesOf(hosts)) {
+    const args = [...common, ...batch.map((host) => `--host=${host}`), ...keep];
+    // The answer lists each kept snapshot twice.
+    const text = await inTime(restic, signal, (bounded) => restic.output(args, { signal: bounded }, 3 * LIST_BYTES_MAX));
+    const groups = GroupsSchema.parse(JSON.parse(text.toString() || 'null')) ?? [];
+    expired.push(groups.flatMap(({ remove }) => remove ?? []).map(({ id }) => id));
+  }
+  return expired.flat();
 }
 
 export async function forgetSnapshots(restic: Restic, ids: readonly string[], run: Waiting): Promise<void> {
@@ -106,4 +136,24 @@ export async function dropDamagedData(restic: Restic, { packs }: Damage, run: Wa
 export async function salvage(restic: Restic, ids: readonly string[], tags: { from: string; to: string }, run: Waiting): Promise<void> {
   for (const batch of batchesOf(ids)) await restic.run(['tag', `--remove=${tags.from}`, `--add=${tags.to}`, ...batch], run);
   await restic.run(['repair', 'snapshots', '--forget', `--tag=${tags.to}`], run);
+}
+
+/**
+ * restic cannot remove a file in `snapshots` that it cannot load. In a directory of this server, this removes the empty ones.
+ * @returns The paths in the repository of the others.
+ */
+export async function clearUnreadableSnapshots(restic: Restic, signal: AbortSignal): Promise<string[]> {
+  const ids = new Set<string>();
+  const onComplaint = (text: string): void => {
+    const id = /^Ignoring "([0-9a-f]{64})"/.exec(text)?.[1];
+    if (id !== undefined) ids.add(id);
+  };
+  await inTime(restic, signal, (bounded) => restic.run(['snapshots', '--no-lock', '--no-cache'], { signal: bounded, onComplaint }));
+  const left: string[] = [];
+  for (const path of [...ids].map((id) => `snapshots/${id}`)) {
+    const file = restic.directory === undefined ? undefined : join(restic.directory, path);
+    if (file !== undefined && (await ifPresent(lstat(file)))?.size === 0) await rm(file);
+    else left.push(path);
+  }
+  return left;
 }

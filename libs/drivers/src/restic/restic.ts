@@ -51,8 +51,8 @@ export interface ResticRun {
   /** Fills the run's directory, which is its working directory. @returns a command that runs restic, and ends what it began */
   readonly prepare?: (folder: string) => Promise<{ readonly prefix?: readonly string[]; readonly end?: () => Promise<void> }>;
   readonly env?: Readonly<Record<string, string>>;
-  /** Surrounds each attempt, but not the waits for a lock between them. */
-  readonly around?: (attempt: () => Promise<void>) => Promise<void>;
+  /** How long it waits for the lock of the repository. Default: 6 hours. */
+  readonly lockPatienceMs?: number | undefined;
   readonly onLocked?: () => void;
   readonly limits?: 'upload' | 'download';
 }
@@ -69,6 +69,8 @@ const SSH_LOG = 'ssh.log';
 export class Restic {
   readonly shown: string;
   readonly tags: readonly string[];
+  /** Undefined unless the repository is a directory of this server. */
+  readonly directory: string | undefined;
   private readonly secrets: SecretRemover;
 
   constructor(
@@ -77,21 +79,20 @@ export class Restic {
   ) {
     this.shown = `Backup repository ${quote(access.name)}`;
     this.tags = access.tags;
+    this.directory = access.url.startsWith('/') ? access.url : undefined;
     const hidden = Object.entries(access.variables).filter(([name]) => /KEY|SECRET|PASSWORD|TOKEN|SAS/.test(name));
     this.secrets = new SecretRemover([access.password, ...hidden.map(([, value]) => value)], '[secret]');
   }
 
   /** Waits while others have locked the repository, and removes the locks of dead processes. @throws ResticFault */
   async run(args: readonly string[], options: ResticRun): Promise<void> {
-    const { signal, around = (attempt) => attempt() } = options;
-    const deadlineMs = Date.now() + LOCK_PATIENCE_MS;
+    const { signal, lockPatienceMs = LOCK_PATIENCE_MS } = options;
+    const deadlineMs = performance.now() + lockPatienceMs;
     for (let pauseMs = 0; ; pauseMs = Math.min(pauseMs * 2 + 500, LOCK_PAUSE_MS_MAX)) {
       try {
-        // It takes a lock, and fails without anything being held for it.
-        if (pauseMs > 0 && options.around !== undefined) await this.attempt(['cat', 'config'], { signal });
-        return await around(() => this.attempt(args, options));
+        return await this.attempt(args, options);
       } catch (error) {
-        if (!failedBy(error, 'locked') || Date.now() > deadlineMs) throw error;
+        if (!failedBy(error, 'locked') || performance.now() >= deadlineMs) throw error;
       }
       options.onLocked?.();
       await pause(pauseMs, undefined, { signal });

@@ -6,7 +6,7 @@ import { fillDisk, inOrder } from '../disk/disk-content.js';
 import { DISK_FILE, type VolumeDisk } from '../disk/disk-file.js';
 import { DESCRIPTION_BYTES_MAX } from '../documents/backup-index.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
-import { failedBy, jsonOf } from './restic-complaints.js';
+import { failedBy, jsonOf, LongPaths } from './restic-complaints.js';
 import { isAtLeast } from './restic-program.js';
 import { inTime } from './restic-snapshots.js';
 import { INDEX_NAME, staged, VOLUME_NAME } from './volume-stage.js';
@@ -19,6 +19,8 @@ export interface RestoreOrder extends Pick<ResticRun, 'signal' | 'onLocked'> {
   /** Of a volume that has one. */
   readonly disk?: { readonly target: VolumeDisk; readonly bytes: number } | undefined;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
+  /** Gets a text that names the files whose paths are too long on this server. Without it, they fail the restore. */
+  readonly onOmission?: (text: string) => void;
 }
 
 const DISK_PATH = `/${VOLUME_NAME}/${DISK_FILE}`;
@@ -43,14 +45,24 @@ export async function restoreVolume(restic: Restic, order: RestoreOrder): Promis
   // restic leaves no holes in a file that exists.
   if (disk?.target.file !== undefined) await rm(disk.target.file, { force: true });
   const excluded = [...(isDevice ? [`--exclude=${DISK_PATH}`] : []), ...withoutCephAttributes(restic)];
-  await restic.run(['restore', READ, '--json', '--sparse', '--target', '.', ...excluded, snapshot], {
+  const longPaths = new LongPaths();
+  const seen = { hasOtherErrors: false, hasEnded: false };
+  const restored = restic.run(['restore', READ, '--json', '--sparse', '--target', '.', ...excluded, snapshot], {
     signal,
     limits: 'download',
     prepare: staged(restic, order.directory, 'rw', ''),
+    onComplaint(text, isOfFile) {
+      if (isOfFile && !longPaths.note(text)) seen.hasOtherErrors = true;
+      if (!isOfFile && /There were \d+ errors/.test(text)) seen.hasEnded = true;
+    },
     output: eachLine((line) => {
       const status = StatusSchema.safeParse(jsonOf(line)).data;
       if (status !== undefined && !isDevice) onProgress(status.bytes_restored, status.total_bytes);
     }),
+  });
+  await restored.catch((error: unknown) => {
+    if (!failedBy(error, 'other') || !seen.hasEnded || seen.hasOtherErrors || longPaths.text === '' || !order.onOmission) throw error;
+    order.onOmission(longPaths.text);
   });
   if (!isDevice) return;
   const { target, bytes } = disk;

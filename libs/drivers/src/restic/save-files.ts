@@ -2,11 +2,11 @@ import { statfs } from 'node:fs/promises';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
-import { jsonOf, ResticFault } from './restic-complaints.js';
+import { jsonOf, LongPaths, ResticFault } from './restic-complaints.js';
 import { type SnapshotLabels, type SnapshotSizes, SummarySchema } from './restic-snapshots.js';
 import { INDEX_NAME, staged, stageOf, VOLUME_NAME } from './volume-stage.js';
 
-export interface SaveOrder extends Pick<ResticRun, 'signal' | 'onLocked'> {
+export interface SaveOrder extends Pick<ResticRun, 'signal' | 'onLocked' | 'lockPatienceMs'> {
   readonly labels: SnapshotLabels;
   /** The content of `index.yaml`. */
   readonly index: string;
@@ -16,9 +16,11 @@ export interface SaveOrder extends Pick<ResticRun, 'signal' | 'onLocked'> {
 export interface SavedSnapshot extends SnapshotSizes {
   /** At least its first 8 digits. */
   readonly id: string;
+  /** Names the files that it lacks. */
+  readonly omission?: string;
 }
 
-export interface FilesOrder extends SaveOrder, Pick<ResticRun, 'around'> {
+export interface FilesOrder extends SaveOrder {
   readonly directory: string;
   /** Reads all files, as it does without a parent. */
   readonly full: boolean;
@@ -60,6 +62,7 @@ export async function saveFiles(restic: Restic, order: FilesOrder): Promise<Save
     ...[INDEX_NAME, VOLUME_NAME],
   ];
   const seen: { saved?: SavedSnapshot; unread?: string } = {};
+  const longPaths = new LongPaths();
   const output = eachLine((line) => {
     const message = jsonOf(line);
     const status = StatusSchema.safeParse(message).data;
@@ -71,6 +74,7 @@ export async function saveFiles(restic: Restic, order: FilesOrder): Promise<Save
   // restic would carry on, and store a snapshot without the file.
   const onComplaint = (text: string, isOfFile: boolean): void => {
     if (parent !== undefined && /failed to (load|find) snapshot|no matching ID found/.test(text)) throw new MissingParent();
+    if (isOfFile && longPaths.note(text)) return;
     const isLoss = isOfFile ? !IS_READ_AGAIN.test(text) : text.includes('can not obtain extended attribute');
     if (!isLoss || (source === 'changing' && (!isOfFile || HAS_CHANGED.test(text)))) return;
     seen.unread ??= `A file cannot be read: ${text.replaceAll(`${stageOf(restic)}/`, '')}`;
@@ -86,7 +90,7 @@ export async function saveFiles(restic: Restic, order: FilesOrder): Promise<Save
     if (!(error instanceof ResticFault) && error !== order.signal.reason) throw error;
   }
   if (seen.saved === undefined) throw new Fault('internal', `${restic.shown}: restic reported no snapshot`);
-  return seen.saved;
+  return { ...seen.saved, omission: longPaths.text };
 }
 
 /** Errors for a name that is gone, or is something else than a moment ago. */

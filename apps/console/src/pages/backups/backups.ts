@@ -36,6 +36,7 @@ export const TYPE_NAMES: Readonly<Record<Subject['type'], string>> = {
   server: 'Control plane',
   prune: 'Prune',
   verify: 'Verification',
+  drill: 'Recovery drill',
 };
 
 export const nameOf = ({ type, name, pool }: Subject): string => (type === 'custom' ? `${pool}/${name}` : name || TYPE_NAMES[type]);

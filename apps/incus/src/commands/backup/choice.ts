@@ -49,20 +49,42 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
     if (other !== undefined) throw new Error(`Several backups have an ID that starts with ${quoted(id)}. Give more digits`);
     return found;
   }
+  const own = candidates(backups, subject, repository.client.project || 'default');
   // Each member can have a volume of its own with this name.
-  const members = [...new Set(new Map(backups.map(({ series, location }) => [series, location])).values())];
+  const members = [...new Set(new Map(own.map(({ series, location }) => [series, location])).values())];
   if (subject.type === 'custom' && members.length > 1)
     throw new Error(
       `Members ${members.map(quoted).join(' and ')} have backed up different volumes of this name. Choose one with --id from "incus backup list"`,
     );
-  const newest = backups.slice(backups.findIndex(({ series }) => series === backups.at(-1)?.series));
-  if (subject.type === 'server' && newest.some(({ series }) => series !== newest[0]?.series))
+  if (subject.type === 'server' && areInterleaved(own, ({ series }) => series))
     throw new Error('Several servers or clusters back up to this repository. Choose a backup with --id from "incus backup list --server"');
+  if (subject.type !== 'server' && areInterleaved(own, ({ writer }) => writer))
+    throw new Error(
+      `Several servers or clusters back up ${subjectText(subject)} to this repository. Choose a backup with --id from "incus backup list"`,
+    );
   const endMs = at === '' ? Infinity : endOfTime(at);
-  const found = backups.findLast((backup) => Date.parse(backup.created_at) <= endMs);
+  const early = own.filter((backup) => Date.parse(backup.created_at) <= endMs);
+  const found = early.findLast(isComplete) ?? early.at(-1);
   if (found === undefined)
     throw new Error(`${none} at or before ${quoted(at)}. ${listed('oldest', backups, backups.slice(0, LISTED_MAX))}`);
   return found;
+}
+
+export const isComplete = ({ volumes = [] }: RepositoryBackup): boolean => volumes.every(({ backup }) => backup !== '');
+
+/** Those of the object that has the name now. Only if it has none, those of earlier ones, and last those of other servers. */
+function candidates(backups: readonly RepositoryBackup[], { type, name, pool }: Subject, project: string): readonly RepositoryBackup[] {
+  if (type === 'server') return backups;
+  const present = backups.filter(
+    ({ owner }) => owner?.name === name && (type === 'custom' ? owner.pool === pool : owner.project === project),
+  );
+  return [present, backups.filter(({ foreign }) => foreign !== true)].find((some) => some.length > 0) ?? backups;
+}
+
+/** Whether a different source has written since the latest one began. */
+function areInterleaved(backups: readonly RepositoryBackup[], sourceOf: (backup: RepositoryBackup) => string | undefined): boolean {
+  const sources = backups.map(sourceOf);
+  return sources.slice(sources.indexOf(sources.at(-1))).some((source) => source !== sources.at(-1));
 }
 
 function listed(which: string, all: readonly RepositoryBackup[], shown: readonly RepositoryBackup[]): string {

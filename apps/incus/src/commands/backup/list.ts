@@ -7,12 +7,12 @@ import { localDate } from '../../output/dates.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { binarySize } from '../../output/sizes.js';
 import { locate } from '../objects/kind.js';
-import { listBackups } from './choice.js';
+import { isComplete, listBackups } from './choice.js';
 import { REPOSITORY } from './repository-kind.js';
 import { nameText, shortId, subjectOf, volumeFlag } from './subject.js';
 
 const DEFAULT_COLUMNS = 'intTsa';
-const COLUMNS: Readonly<Record<string, Column<RepositoryBackup>>> = {
+export const COLUMNS: Readonly<Record<string, Column<RepositoryBackup>>> = {
   i: { name: 'ID', show: shortId },
   I: { name: 'ID', show: (it) => it.id },
   e: { name: 'PROJECT', show: (it) => it.project },
@@ -22,7 +22,25 @@ const COLUMNS: Readonly<Record<string, Column<RepositoryBackup>>> = {
   s: { name: 'SIZE', show: (it) => binarySize(it.size) },
   a: { name: 'ADDED', show: (it) => binarySize(it.added) },
   L: { name: 'LOCATION', show: (it) => it.location },
+  v: { name: 'VOLUMES', show: (it) => (it.volumes ?? []).map(({ pool, name }) => `${pool}/${name}`).join('\n') },
+  N: { name: 'NOTES', show: notesOf },
 };
+
+function notesOf(backup: RepositoryBackup): string {
+  const { owner, left_out: leftOut = [] } = backup;
+  const present = owner && nameText({ ...backup, ...owner });
+  return [
+    backup.protected === true && 'protected',
+    !isComplete(backup) && 'incomplete',
+    backup.foreign === true && 'of a different server',
+    owner && owner.project !== backup.project
+      ? `now ${owner.project}/${present}`
+      : present && present !== nameText(backup) && `now ${present}`,
+    leftOut.length > 0 && `without ${leftOut.join(', ')}`,
+  ]
+    .filter(Boolean)
+    .join('; ');
+}
 
 export const list = command({
   name: 'list',
@@ -31,7 +49,7 @@ export const list = command({
   short: 'List the backups in a repository',
   long: `List the backups in a repository
 
-The oldest comes first. With a name, only the backups of that instance are listed.
+The oldest comes first. With a name, only the backups that were made under it, or of the instance that has it now.
 
 Default column layout: ${DEFAULT_COLUMNS}
 
@@ -44,7 +62,9 @@ Columns (-c):
   T - Taken at
   s - Size
   a - Bytes that the backup added to the repository
-  L - Cluster member that made it`,
+  L - Cluster member that made it
+  v - Volumes that the backup of an instance holds
+  N - Notes: protection, missing volumes, a new name. Shown by default in a table`,
   arity: [1, 2],
   flags: {
     volume: volumeFlag,
@@ -58,7 +78,8 @@ Columns (-c):
     const allProjects = flags['all-projects'];
     if (cli.flags.project !== '' && allProjects) throw new Error("Can't specify --project with --all-projects");
     const subject = subjectOf(args[1], flags);
-    const columns = parseColumns(COLUMNS, allProjects && !given.has('columns') ? `e${DEFAULT_COLUMNS}` : flags.columns);
+    const layout = `${allProjects ? 'e' : ''}${DEFAULT_COLUMNS}${flags.format.startsWith('table') ? 'N' : ''}`;
+    const columns = parseColumns(COLUMNS, given.has('columns') ? flags.columns : layout);
     const backups = await listBackups(await locate(REPOSITORY, cli, args), subject, allProjects);
     const header = columns.map((column) => column.name);
     printListing(flags.format, { header, rows: rowsOf(columns, backups), raw: backups, type: '[]RepositoryBackup' });

@@ -42,7 +42,8 @@ const data = command({
   long: `Restore all instances and volumes of the lost servers, and start those that ran
 
 Each gets its latest backup, from whichever repository has it. After a failure or an interruption, run it again: it does
-what is left. Scheduled backups and pruning are paused until it has succeeded.`,
+what is left. Scheduled backups and pruning are paused until it has finished. The exit code is 1 if an instance or volume
+had no backup, unless --give-up is given.`,
   example: `incus backup recover data --move three=one
     Member three does not come back: one gets its instances and volumes`,
   arity: [0, 1],
@@ -68,6 +69,9 @@ what is left. Scheduled backups and pruning are paused until it has succeeded.`,
       throw new Error('The recovery is not finished, because a repository was skipped. If that is lost for good, add --give-up');
     await client.delete(RECOVERY_URL);
     if (!cli.quiet) printLine('The recovery is finished, and scheduled backups resume');
+    const { lost = [] } = plan;
+    if (lost.length > 0 && !flags['give-up'])
+      throw new Error(`Not everything is back: ${lost.length} of the instances and volumes had no backup`);
   },
 });
 

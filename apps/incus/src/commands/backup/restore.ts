@@ -1,14 +1,14 @@
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
-import { listFlag, textFlag } from '../../cli/flags.js';
+import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
 import { localDate } from '../../output/dates.js';
 import { Progress } from '../../output/progress.js';
 import { printLine } from '../../output/stdio.js';
 import { locate } from '../objects/kind.js';
 import { checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.js';
-import { REPOSITORY } from './repository-kind.js';
+import { REPOSITORY, SETS_EXTENSION } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag } from './subject.js';
 import { parseDeviceOverrides, parseKeyValues } from '../../input/key-values.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
@@ -16,8 +16,11 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 export const restore = command({
   name: 'restore',
   usage: `${REPOSITORY.usage} [<name>] [<new name>]`,
-  short: 'Create an instance or a custom volume from a backup',
-  long: `Create an instance or a custom volume from a backup
+  short: 'Restore an instance or a custom volume from a backup',
+  long: `Restore an instance or a custom volume from a backup
+
+It is created, with the volumes that the backup holds. With --in-place, the stopped instance or the unused volume
+loses its present data, and gets that of the backup.
 
 ${CHOICE_HELP}`,
   example: `incus backup restore offsite web
@@ -25,6 +28,9 @@ ${CHOICE_HELP}`,
 
 incus backup restore offsite web web-again --at "2026-12-01 13:00"
     Restore an earlier state beside the instance
+
+incus backup restore offsite web --in-place --at 2026-12-01
+    Take the stopped instance web and its volumes back to that day
 
 incus backup restore offsite web -d eth0,ipv4.address=10.0.0.9
     Restore web with a different address
@@ -34,6 +40,7 @@ incus backup restore offsite --volume default/data data-again
   flags: {
     ...CHOICE_FLAGS,
     volume: volumeFlag,
+    'in-place': boolFlag('Replace the data of the existing instance or volume'),
     storage: textFlag('Storage pool to restore to', { short: 's' }),
     config: listFlag('Config key/value to apply to the restored instance', 'c'),
     device: listFlag('New key/value to apply to a specific device', 'd'),
@@ -45,10 +52,19 @@ incus backup restore offsite --volume default/data data-again
     const isVolume = flags.volume !== '';
     if (isVolume ? wrongCount(1, 2) : wrongCount(2, 3)) return;
     const subject = subjectOf(isVolume ? undefined : args[1], flags)!;
+    const name = args[isVolume ? 1 : 2] ?? '';
+    if (flags['in-place'] && name + flags.storage + flags.target + flags['target-project'] !== '')
+      throw new Error('--in-place takes no new name, --storage, --target or --target-project');
     const repository = await locate(REPOSITORY, cli, args);
     const backup = await chooseBackup(repository, subject, flags);
     const client = repository.client.useProject(flags['target-project'] || repository.client.project).useTarget(flags.target);
-    const body: RepositoryBackupRestorePost = { name: args[isVolume ? 1 : 2] ?? '', pool: flags.storage };
+    const body: RepositoryBackupRestorePost = { name: name || (backup.name === subject.name ? '' : subject.name), pool: flags.storage };
+    if (flags['in-place']) {
+      await client.requireExtension(SETS_EXTENSION);
+      if (backup.owner?.name !== subject.name)
+        throw new Error(`Backup ${shortId(backup)} is not one of the present ${subjectText(subject)}. Restore it under a new name`);
+      Object.assign(body, { name: '', in_place: true });
+    }
     if (flags.config ?? flags.device) {
       await client.requireExtension('x_backup_restore_overrides');
       body.config = Object.assign({}, ...(flags.config ?? []).map((entry) => parseKeyValues([entry]))) as ConfigMap;
@@ -56,7 +72,11 @@ incus backup restore offsite --volume default/data data-again
     }
     const url = repository.url + path`/backups/${backup.id}/restore`;
     await runOperation(client, Progress.timed(cli.quiet, 'Restoring'), { method: 'POST', url, body });
-    const restored = subjectText({ type: subject.type, name: body.name || backup.name, pool: body.pool || backup.pool });
+    const restored = subjectText({
+      type: subject.type,
+      name: name || subject.name,
+      pool: body.pool || (body.in_place ? subject.pool : backup.pool),
+    });
     if (!cli.quiet) printLine(`Backup ${shortId(backup)} of ${localDate(backup.created_at)} restored as ${restored}`);
   },
 });

@@ -5,34 +5,27 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Restic } from '@incus/drivers/restic/restic.js';
-import { listSnapshots, type ResticSnapshot } from '@incus/drivers/restic/restic-snapshots.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { BACKUP_TAG, backupOf, requireLayout } from './backup-labels.js';
-import { isAdministrator, isGiven, mayUseBackup, repositoryFor } from './backup-rights.js';
+import { homeOf, requireLayout } from './backup-labels.js';
+import { mayUseBackup, presentProjectOf, repositoryFor } from './backup-rights.js';
+import { isDamaged, listContents, type RepositoryContents } from './repository-contents.js';
 import { ResticRunner } from './restic-runner.js';
+import { holdersOf } from './series.js';
+import { WRITER_KEY } from './repository-config.js';
+import { repositoryAllowed } from '@incus/api/projects/project-restrictions.js';
+import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 
 export interface FoundBackup {
   readonly repository: BackupRepositoryRecord;
   readonly restic: Restic;
+  /** The whole repository, also what the caller may not use. */
+  readonly contents: RepositoryContents;
+  /** Those that the caller may use. */
+  readonly reachable: readonly RepositoryBackup[];
   readonly backup: RepositoryBackup;
 }
-
-export const isDamaged = ({ damage, incomplete = [] }: BackupRepositoryRecord, id: string): boolean =>
-  [...(damage?.backups ?? []), ...incomplete].some((known) => id.startsWith(known));
-
-/** For work that judges, removes or chooses among all snapshots with a tag. Oldest first. @throws NewerFormat if one has a newer layout */
-export async function knownSnapshots(restic: Restic, tag: string, signal: AbortSignal): Promise<ResticSnapshot[]> {
-  const snapshots = await listSnapshots(restic, [tag], signal);
-  snapshots.forEach(requireLayout);
-  return snapshots;
-}
-
-const backupsOf = (snapshots: readonly ResticSnapshot[]): RepositoryBackup[] => snapshots.flatMap((snapshot) => backupOf(snapshot) ?? []);
-
-/** Oldest first, also the damaged ones. @throws NewerFormat */
-export const allBackups = async (restic: Restic, signal: AbortSignal): Promise<RepositoryBackup[]> =>
-  backupsOf(await knownSnapshots(restic, BACKUP_TAG, signal));
 
 /** The backups that a caller may use. The repository itself is the only catalog, so restic may remove backups without us. */
 @Injectable()
@@ -44,35 +37,41 @@ export class BackupCatalog {
 
   /** Of all projects, oldest first, without those that a verification could not read. */
   async list(caller: Caller, name: string): Promise<RepositoryBackup[]> {
-    const { repository, backups } = await this.usable(caller, name);
-    return backups.filter(({ id }) => !isDamaged(repository, id));
+    const { repository, reachable } = await this.open(caller, name);
+    return reachable.filter(({ id }) => !isDamaged(repository, id));
   }
 
   /** @param id Its first 8 or more digits. @throws Fault `not-found`, also for a backup that the caller may not use; NewerFormat */
   async find(caller: Caller, name: string, id: string): Promise<FoundBackup> {
-    const { backups, snapshots, ...opened } = await this.usable(caller, name);
+    const opened = await this.open(caller, name);
     if (!/^[0-9a-f]{8,64}$/.test(id)) throw invalid(`Invalid backup ID ${quote(id)}: use 8 to 64 hexadecimal digits`);
-    const [backup, other] = backups.filter((one) => one.id.startsWith(id));
+    const [backup, other] = opened.reachable.filter((one) => one.id.startsWith(id));
     if (backup === undefined) throw notFound(`Backup ${quote(id)} not found`);
     if (other !== undefined) throw invalid(`Several backups begin with ${quote(id)}. Give more digits`);
-    snapshots.filter((snapshot) => snapshot.id === backup.id).forEach(requireLayout);
+    const ids = [backup.id, ...(backup.volumes ?? []).map((volume) => volume.backup)];
+    opened.contents.snapshots.filter((snapshot) => ids.includes(snapshot.id)).forEach(requireLayout);
     return { ...opened, backup };
   }
 
-  private async usable(caller: Caller, name: string) {
+  async open(caller: Caller, name: string): Promise<Omit<FoundBackup, 'backup'>> {
     const repository = await this.store.read((view) => repositoryFor(view, caller, name));
     const restic = await this.runner.of(repository);
     // A backup with a newer layout is listed, and does not block the restore of others.
-    const snapshots = await this.runner.query(caller.signal, () => listSnapshots(restic, [BACKUP_TAG], caller.signal));
-    const all = backupsOf(snapshots);
-    const projects = [...new Set(all.map(({ project }) => project))];
-    // An administrator also reaches the backups of projects that are gone.
-    const open = new Set(this.store.readNow((view) => projects.filter((one) => isAdministrator(caller) || isGiven(view, one, name))));
-    return {
-      repository,
-      restic,
-      snapshots,
-      backups: this.store.readNow((view) => all.filter((backup) => open.has(backup.project) && mayUseBackup(view, caller, backup))),
-    };
+    const contents = await this.runner.query(caller.signal, () => listContents(restic, repository, caller.signal));
+    const homes = new Map(contents.snapshots.map((snapshot) => [snapshot.id, homeOf(snapshot)]));
+    const reachable = this.store.readNow((view) => {
+      const holders = holdersOf(listSeriesHolders(view), contents.backups);
+      const projects = listProjects(view);
+      const given = new Set(projects.flatMap((one) => (repositoryAllowed(one.config, name) ? one.name : [])));
+      const here = { cluster: this.store.cluster, writer: repository.config[WRITER_KEY] ?? '', projects };
+      return contents.backups.flatMap((listed) => {
+        const holder = listed.foreign === true ? undefined : holders.get(listed.series);
+        const project = presentProjectOf(listed, homes.get(listed.id), here);
+        const owner = holder === undefined ? null : { project: holder.project, name: holder.name, pool: holder.pool };
+        const backup = { ...listed, project: project ?? listed.project, owner };
+        return mayUseBackup(caller, backup, { given, hasProject: project !== undefined }) ? [backup] : [];
+      });
+    });
+    return { repository, restic, contents, reachable };
   }
 }

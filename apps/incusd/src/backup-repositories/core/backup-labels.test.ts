@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { Seeded } from '../../../../../test/simulation/seeded.js';
 import { backupOf, labelsOf, withoutRivals } from './backup-labels.js';
-import { seriesOf } from './subjects.js';
+import { newSeries } from './series.js';
 
 const SNAPSHOT = { id: 'a', time: '', size: 0, added: 0 };
 
@@ -11,7 +11,7 @@ test('every name survives as a tag, and cannot pose as another field', () => {
     Array.from({ length: random.below(6) }, () => random.pick([...Array.from(',&=%+ "\n/é'), 'incus-project=other'])).join('');
   for (let round = 0; round < 200; round++) {
     const subject = { type: 'custom', project: name(), name: name(), pool: name() } as const;
-    const labels = labelsOf(subject, seriesOf({ ...subject, createdAt: '2026-01-01T00:00:00Z' }), 'm1');
+    const labels = labelsOf(subject, newSeries({ ...subject, kind: 'volume' }), 'm1');
     expect([labels.host, ...labels.tags].join('')).not.toMatch(/[,\s]/);
     expect(backupOf({ ...SNAPSHOT, ...labels })).toMatchObject(subject);
   }

@@ -1,6 +1,8 @@
 /** The tags by which a snapshot in a repository says what it holds. A new server needs nothing else to list the backups. */
+import { z } from 'zod';
 import { requireFormat, STORED_FORMATS } from '@incus/base/stored-formats.js';
-import type { BackupSubjectType, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import type { BackupSubjectType, BackupVolume, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { jsonOf } from '@incus/drivers/restic/restic-complaints.js';
 import type { ResticSnapshot, SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
 import type { SubjectName } from './subjects.js';
 
@@ -9,14 +11,50 @@ export const BACKUP_TAG = 'incus';
 export const DRAFT_TAG = 'incus-draft';
 /** Instead, of what a repair has left of a backup. */
 export const DAMAGED_TAG = 'incus-damaged';
+/** Instead, of an empty snapshot that protects a backup. A tag on the backup itself would change its ID. */
+export const PROTECTION_TAG = 'incus-protection';
 /** Followed by the version of the layout: the files in a snapshot, and its other tags. */
 const FORMAT_TAG = 'incus-format=';
 
 const TYPES: readonly BackupSubjectType[] = ['container', 'virtual-machine', 'custom', 'server'];
 
+const VolumeSchema = z.object({ device: z.string(), pool: z.string(), name: z.string(), series: z.string(), dependent: z.boolean() });
+
+/** restic splits tags at commas. */
+const tagOf = (key: string, value: string): string => `incus-${key}=${encodeURIComponent(value)}`;
+const fieldsOf = (tags: readonly string[]): URLSearchParams =>
+  new URLSearchParams(tags.filter((tag) => tag.startsWith('incus-')).join('&'));
+
+/** The identity of a project, which outlasts a rename and is not that of a later project of the same name. */
+export interface Home {
+  readonly cluster: string;
+  readonly projectId: number;
+}
+
+export const homeTag = ({ cluster, projectId }: Home): string => tagOf('home', `${cluster}.${projectId}`);
+
+/** Undefined for a backup of release 0.2.0. */
+export function homeOf({ tags }: ResticSnapshot): Home | undefined {
+  const [, cluster, projectId] = /^(.*)\.(\d+)$/.exec(fieldsOf(tags).get('incus-home') ?? '') ?? [];
+  return cluster === undefined ? undefined : { cluster, projectId: Number(projectId) };
+}
+
+/** For each backup of a set. restic would record a later time for each. */
+export const setTags = (set: string, instant: string): string[] => [tagOf('set', set), tagOf('at', instant)];
+
+/** For the backup of an instance. */
+export const volumeTags = (volumes: readonly Omit<BackupVolume, 'backup'>[], leftOut: readonly string[]): string[] => [
+  ...volumes.map((volume) => tagOf('volume', JSON.stringify(volume))),
+  ...leftOut.map((name) => tagOf('left-out', name)),
+];
+
+export const protectionLabels = (id: string): SnapshotLabels => ({ host: 'protection', tags: [PROTECTION_TAG, tagOf('protects', id)] });
+
+/** The ID of the backup that the snapshot protects. */
+export const protectedBy = ({ tags }: ResticSnapshot): string | null => fieldsOf(tags).get('incus-protects');
+
 export function labelsOf({ type, project, name, pool }: SubjectName, series: string, member: string): SnapshotLabels {
-  // restic splits tags at commas.
-  const fields = Object.entries({ type, project, name, pool, member }).map(([key, value]) => `incus-${key}=${encodeURIComponent(value)}`);
+  const fields = Object.entries({ type, project, name, pool, member }).map(([key, value]) => tagOf(key, value));
   return { host: series, tags: [BACKUP_TAG, `${FORMAT_TAG}${STORED_FORMATS.backup}`, ...fields] };
 }
 
@@ -37,9 +75,9 @@ export const afterDraft = ({ host, tags }: SnapshotLabels, addedBytes: number): 
   tags: [...tags, `incus-drafted=${addedBytes}`],
 });
 
-/** Undefined for a snapshot of another program. */
+/** What one snapshot says: `repository-contents.ts` adds what follows from the others. Undefined for a snapshot of another program. */
 export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot): RepositoryBackup | undefined {
-  const fields = new URLSearchParams(tags.filter((tag) => tag.startsWith('incus-')).join('&'));
+  const fields = fieldsOf(tags);
   const field = (key: string): string => fields.get(`incus-${key}`) ?? '';
   const type = TYPES.find((known) => known === field('type'));
   if (type === undefined) return undefined;
@@ -51,9 +89,16 @@ export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot):
     pool: field('pool'),
     series: host,
     location: field('member'),
-    created_at: time,
+    created_at: z.iso.datetime().safeParse(field('at')).data ?? time,
     size,
     added: added + (Number(field('drafted')) || 0),
+    writer: field('writer'),
+    set: field('set'),
+    volumes: fields
+      .getAll('incus-volume')
+      .flatMap((text) => VolumeSchema.safeParse(jsonOf(text)).data ?? [])
+      .map((volume) => ({ ...volume, backup: '' })),
+    left_out: fields.getAll('incus-left-out'),
   };
 }
 

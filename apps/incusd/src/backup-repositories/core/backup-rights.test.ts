@@ -1,34 +1,44 @@
 import { expect, test } from '@jest/globals';
-import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Store } from '@incus/db/store/store.js';
-import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import type { Caller } from '../../access/caller.js';
 import type { ObjectRef } from '../../access/entitlements.js';
-import { StoreOf } from '../../store.port.js';
-import { mayUseBackup } from './backup-rights.js';
-import { instanceSubject, seriesOf } from './subjects.js';
+import { mayUseBackup, presentProjectOf } from './backup-rights.js';
 
 const callerWith = (allows: (object: ObjectRef) => boolean): Caller =>
   ({
     identity: { kind: 'token', roles: { authorizer: { allows: (_: string, object: ObjectRef) => allows(object) } } },
   }) as unknown as Caller;
 
-test('a role on one instance does not reach the backups of an earlier one with its name', async () => {
-  const slice = await DaemonSlice.start();
-  try {
-    await slice.addPool();
-    expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: 'db', source: { type: 'none' } }))).toBe('');
-    slice.get<Store>(StoreOf.token as never).readNow((view) => {
-      const subject = instanceSubject(getInstance(view, 'default', 'db'));
-      const backups = [subject.createdAt, '2020-01-01T00:00:00Z'].map((createdAt) => ({
-        ...{ ...subject, id: 'a', location: '', created_at: '', size: 0, added: 0 },
-        series: seriesOf({ ...subject, createdAt }),
-      }));
-      const reached = (caller: Caller): boolean[] => backups.map((backup) => mayUseBackup(view, caller, backup));
-      expect(reached(callerWith(({ name }) => name === 'db'))).toEqual([true, false]);
-      expect(reached(callerWith(({ project }) => project === 'default'))).toEqual([true, true]);
-    });
-  } finally {
-    await slice.dispose();
-  }
+const named = (name: string) => ({ type: 'container', project: 'default', pool: '', name }) as const;
+
+test('a role on one instance reaches its backups under any name, but not those of an earlier one with its name', () => {
+  const backups = [
+    { ...named('before'), owner: named('db') },
+    { ...named('db'), owner: null },
+    { ...named('db'), owner: named('other') },
+  ];
+  const reached = (caller: Caller, hasProject = true): boolean[] =>
+    backups.map((backup) => mayUseBackup(caller, backup, { given: new Set(['default']), hasProject }));
+  expect(reached(callerWith(({ name }) => name === 'db'))).toEqual([true, false, false]);
+  const tenant = callerWith(({ project }) => project === 'default');
+  expect(reached(tenant)).toEqual([true, true, true]);
+  expect(reached(tenant, false)).toEqual([true, false, true]);
+});
+
+test('backups follow the rename of their project, and a different project of its name gets none', () => {
+  const cluster = 'a'.repeat(32);
+  const here = {
+    cluster,
+    writer: 'own',
+    projects: [
+      { id: 2, name: 'renamed' },
+      { id: 3, name: 'shop' },
+    ],
+  };
+  const projectOf = (home: { cluster: string; projectId: number } | undefined, writer = 'own') =>
+    presentProjectOf({ project: 'shop', writer }, home, here);
+  expect([1, 2, 3].map((projectId) => projectOf({ cluster, projectId }))).toEqual([undefined, 'renamed', 'shop']);
+  const beforeRecovery = 'a'.repeat(16) + 'b'.repeat(16);
+  expect([2, 3].map((projectId) => projectOf({ cluster: beforeRecovery, projectId }))).toEqual([undefined, 'shop']);
+  expect(projectOf({ cluster: 'c'.repeat(32), projectId: 3 }, 'other')).toBeUndefined();
+  expect(projectOf(undefined)).toBe('shop');
 });

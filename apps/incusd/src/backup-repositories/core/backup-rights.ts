@@ -6,10 +6,10 @@ import type { View } from '@incus/db/store/store.js';
 import { demand, may } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { type ObjectRef, projectObject, SERVER } from '../../access/entitlements.js';
-import { seriesOf, type SubjectName } from './subjects.js';
+import type { Home } from './backup-labels.js';
+import type { SubjectName } from './subjects.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
-import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { isSameLineage } from '@incus/base/lineage.js';
 
 export const isAdministrator = (caller: Caller): boolean => may(caller, 'can_edit', SERVER);
 
@@ -18,17 +18,36 @@ export function objectOf({ type, project, pool, name }: SubjectName): ObjectRef 
   return type === 'custom' ? { type: 'storage_volume', project, name: `${pool}/custom/${name}` } : { type: 'instance', project, name };
 }
 
+/** The name that the project of a backup has now. Undefined: it is gone, or is that of a different cluster. */
+export function presentProjectOf(
+  { project, writer }: Pick<RepositoryBackup, 'project' | 'writer'>,
+  home: Home | undefined,
+  here: { readonly cluster: string; readonly writer: string; readonly projects: readonly { readonly id: number; readonly name: string }[] },
+): string | undefined {
+  if (home === undefined) return project;
+  if (!isSameLineage(home.cluster, here.cluster)) return writer === here.writer ? project : undefined;
+  const name = here.projects.find(({ id }) => id === home.projectId)?.name;
+  // A database that is restored from an earlier state gives the same IDs to different projects.
+  return home.cluster === here.cluster || name === project ? name : undefined;
+}
+
 /**
  * Backups outlive what they hold. A right on one object covers only that object's own backups: its holder could rename it to reach those
- * of another that is gone.
+ * of another that is gone. An administrator also reaches those of projects that are gone.
+ * @param given The projects that may use the repository.
  */
-export function mayUseBackup(view: View, caller: Caller, backup: RepositoryBackup): boolean {
-  const { type, project, pool, name } = backup;
-  if (type === 'server') return isAdministrator(caller);
-  if (!may(caller, 'can_manage_backups', objectOf(backup))) return false;
-  if (may(caller, 'can_manage_backups', { ...objectOf(backup), name: '' })) return true;
-  const found = type === 'custom' ? findStorageVolume(view, { type, project, pool, name }) : findInstance(view, project, name);
-  return found !== undefined && seriesOf({ ...backup, createdAt: found.createdAt }) === backup.series;
+export function mayUseBackup(
+  caller: Caller,
+  backup: Pick<RepositoryBackup, keyof SubjectName | 'owner'>,
+  { given, hasProject }: { readonly given: ReadonlySet<string>; readonly hasProject: boolean },
+): boolean {
+  const isAdmin = isAdministrator(caller);
+  if (backup.type === 'server') return isAdmin;
+  const mayManage = (object: ObjectRef, project: string): boolean =>
+    (isAdmin || given.has(project)) && may(caller, 'can_manage_backups', object);
+  const { owner, project } = backup;
+  if (owner && mayManage(objectOf({ ...backup, ...owner }), owner.project)) return true;
+  return (isAdmin || hasProject) && [objectOf(backup), { ...objectOf(backup), name: '' }].every((object) => mayManage(object, project));
 }
 
 /** @throws Fault `forbidden` */

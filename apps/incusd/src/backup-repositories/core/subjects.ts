@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import type { BackupSubjectType } from '@incus/api/storage/backup-repository.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { backedUpIds } from '@incus/db/repositories/backups/backup-jobs.repository.js';
@@ -80,14 +79,10 @@ export const shownName = ({ type, project, pool, name }: SubjectName): string =>
 export const urlOf = ({ kind, project, pool, name }: Subject): string =>
   kind === 'instance' ? link(project, 'instances', name) : link(project, 'storage-pools', pool, 'volumes', 'custom', name);
 
-/**
- * Backups of one series count together for `backups.keep`. An object that only has the name of an earlier one begins a new series, so it
- * never expires the backups of that one. A restored object continues its series.
- */
-export function seriesOf(subject: SubjectName & Pick<Subject, 'createdAt'>): string {
-  const birth = createHash('sha256')
-    .update(String(Date.parse(subject.createdAt)))
-    .digest('hex')
-    .slice(0, 8);
-  return `${shownName(subject).split('/').map(encodeURIComponent).join('/')}@${birth}`;
-}
+/** The name of a scratch instance of a drill, or of one of its volumes. */
+export const isScratch = ({ name }: Pick<SubjectName, 'name'>): boolean => /^trial-[0-9a-f]{16}(-\d+)?$/.test(name);
+
+/** For an operation. */
+export const resourcesOf = (subject: Subject): Record<string, string[]> => ({
+  [subject.kind === 'instance' ? 'instances' : 'storage_volumes']: [urlOf(subject)],
+});

@@ -36,8 +36,11 @@ export interface WorkOrder {
 export interface BackupOrder extends WorkOrder {
   /** Reads everything, not only what has changed. */
   readonly full: boolean;
-  /** The ID of the last backup. */
-  readonly parent: string | undefined;
-  /** When that began, unless an attempt has failed since. */
-  readonly previousAt: string | undefined;
+  readonly lockPatienceMs?: number;
+}
+
+/** Adds sentences to the warning of an operation, which clients print. */
+export function warningsOf(operation: Pick<Operation, 'updateMetadata'>): (text: string) => void {
+  const texts = new Set<string>();
+  return (text) => operation.updateMetadata({ x_warning: [...texts.add(text)].join('. ') });
 }

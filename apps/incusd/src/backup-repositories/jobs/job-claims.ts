@@ -45,12 +45,12 @@ export class JobClaims {
     @ClockOf private readonly clock: Clock,
   ) {}
 
-  /** Waits until this member runs fewer than `limits.jobs` jobs of the repository. */
-  inSlot<T>({ repository }: Job, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  /** Waits until this member runs fewer than `limits.jobs` jobs of the repository. Requested ones go before scheduled ones. */
+  inSlot<T>({ repository }: Job, signal: AbortSignal, work: () => Promise<T>, isRequested = false): Promise<T> {
     const size = (): number => jobsAtOnce(this.store.readNow((view) => findBackupRepository(view, repository.name)) ?? repository);
     const slots = this.slots.get(repository.id) ?? new Slots(size);
     this.slots.set(repository.id, slots);
-    return slots.run(signal, work);
+    return slots.run(signal, work, isRequested);
   }
 
   /** Whether a member has claimed the job, and may still be at work. */

@@ -15,6 +15,7 @@ import { pastMs } from '@incus/base/clock.js';
 import { isTimed, lastScheduledMs, nextScheduledMs } from '../../storage/snapshots/snapshot-schedule.js';
 import { isGiven } from '../core/backup-rights.js';
 import { listSubjects, shownName, type Subject } from '../core/subjects.js';
+import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 
 const HOUR_MS = 3600_000;
 export const RETRY_MS = 600_000;
@@ -23,7 +24,7 @@ export const RETRY_MS = 600_000;
 export interface Job {
   readonly kind: BackupJobKind;
   readonly repository: BackupRepositoryRecord;
-  /** Of the kinds `instance` and `volume`. */
+  /** Of the kinds `instance`, `volume` and `drill`. */
   readonly subject: Subject | undefined;
 }
 
@@ -37,6 +38,8 @@ export interface JobPlan extends Omit<Job, 'repository'> {
   readonly state: BackupJobState | undefined;
   /** Why its schedule cannot be followed. */
   readonly problem: string;
+  /** Of a dependent volume without a schedule of its own: the ID of the instance whose job backs it up. */
+  readonly followsId?: number | undefined;
 }
 
 export const keyOf = ({ kind, repository, subject }: Job): BackupJobKey => ({
@@ -50,7 +53,10 @@ export const textOf = ({ repositoryId, kind, objectId }: BackupJobKey): string =
 export const shownJob = ({ kind, subject }: Pick<Job, 'kind' | 'subject'>): string =>
   subject === undefined
     ? ({ server: 'backup of the control plane', prune: 'prune' }[kind as string] ?? 'verification')
-    : `backup of ${shownName(subject)}`;
+    : `${kind === 'drill' ? 'recovery drill' : 'backup'} of ${shownName(subject)}`;
+
+export const typeOf = ({ kind, subject }: Pick<Job, 'kind' | 'subject'>): BackupJob['type'] =>
+  kind === 'prune' || kind === 'verify' || kind === 'drill' ? kind : (subject?.type ?? 'server');
 
 const timed = (schedule = ''): string => (isTimed(schedule) ? schedule : '');
 
@@ -61,15 +67,26 @@ export function listJobPlans(view: View): JobPlan[] {
     const state = states.get(textOf(keyOf(job)));
     return schedule === '' && state === undefined ? [] : [{ ...job, repositoryName: job.repository.name, schedule, state, problem: '' }];
   };
-  const ofSubject = (subject: Subject): JobPlan[] => {
-    const { kind, config } = subject;
-    const [wanted, schedule] = [config['backups.repository'] ?? '', timed(config['backups.schedule'])];
-    const problem = schedule === '' ? '' : problemOf(view, subject, wanted, repositories);
+  const ofKind = (subject: Subject, kind: BackupJobKind, key: string): JobPlan[] => {
+    const [wanted, schedule] = [subject.config['backups.repository'] ?? '', timed(subject.config[key])];
+    const problem = schedule === '' ? '' : problemOf(view, subject, key, repositories);
     const runnable = repositories.filter(({ name }) => problem === '' || name !== wanted);
     return [
       ...(problem === '' ? [] : [{ kind, subject, repositoryName: wanted, repository: undefined, schedule, state: undefined, problem }]),
       ...runnable.flatMap((repository) => planOf({ kind, subject, repository }, repository.name === wanted ? schedule : '')),
     ];
+  };
+  const ofSubject = (subject: Subject): JobPlan[] => {
+    const plans = ofKind(subject, subject.kind, 'backups.schedule');
+    if (subject.kind === 'instance') return [...plans, ...ofKind(subject, 'drill', 'backups.drill.schedule')];
+    const owner = subject.volume.config['backups.schedule'] ? undefined : ownerOfDependent(view, subject.volume);
+    const isCovered = owner?.expandedConfig['backups.repository'] === subject.config['backups.repository'];
+    const followsId = isCovered ? owner?.id : undefined;
+    if (followsId === undefined) return plans;
+    return plans.map(({ state, ...plan }) => {
+      const leading = states.get(textOf({ repositoryId: plan.repository?.id ?? 0, kind: 'instance', objectId: followsId }));
+      return { ...plan, followsId, state: state && { ...state, runnerId: state.runnerId ?? leading?.runnerId ?? null } };
+    });
   };
   const ofRepository = (repository: BackupRepositoryRecord): JobPlan[] =>
     (['server', 'prune', 'verify'] as const).flatMap((kind) =>
@@ -78,15 +95,18 @@ export function listJobPlans(view: View): JobPlan[] {
   return [...listSubjects(view).flatMap(ofSubject), ...repositories.flatMap(ofRepository)];
 }
 
-function problemOf(view: View, { project }: Subject, wanted: string, repositories: readonly BackupRepositoryRecord[]): string {
-  if (wanted === '') return 'backups.schedule is set, but backups.repository is not';
+function problemOf(view: View, { project, config }: Subject, key: string, repositories: readonly BackupRepositoryRecord[]): string {
+  const wanted = config['backups.repository'] ?? '';
+  if (wanted === '') return `${key} is set, but backups.repository is not`;
   if (!isGiven(view, project, wanted)) return repositoryRefusal(wanted);
   return repositories.some(({ name }) => name === wanted) ? '' : `Backup repository ${quote(wanted)} not found`;
 }
 
 /** Spreads `@daily` and the other aliases over their period. */
-const seedOf = ({ kind, subject, repository }: JobPlan): number =>
-  (subject?.id ?? repository?.id ?? 0) * 5 + ['instance', 'volume', 'server', 'prune', 'verify'].indexOf(kind);
+const seedOf = ({ kind, subject, repository, followsId }: JobPlan): number =>
+  followsId === undefined
+    ? (subject?.id ?? repository?.id ?? 0) * 5 + { instance: 0, volume: 1, server: 2, prune: 3, verify: 4, drill: 2 }[kind]
+    : followsId * 5;
 
 /** The latest scheduled time, at least `lateMs` ago, that no run has covered. A run in the future has covered nothing. */
 export function openTimeMs(plan: JobPlan, nowMs: number, lateMs = 0): number | undefined {
@@ -98,7 +118,7 @@ export function openTimeMs(plan: JobPlan, nowMs: number, lateMs = 0): number | u
 export function isDue(plan: JobPlan, nowMs: number): boolean {
   const openMs = openTimeMs(plan, nowMs);
   const failedMs = pastMs(plan.state?.failedAt, nowMs) ?? 0;
-  return openMs !== undefined && (openMs > failedMs || nowMs - failedMs >= RETRY_MS);
+  return openMs !== undefined && plan.followsId === undefined && (openMs > failedMs || nowMs - failedMs >= RETRY_MS);
 }
 
 export function statusOf(plan: JobPlan, nowMs: number): BackupJob['status'] {
@@ -112,12 +132,12 @@ export function statusOf(plan: JobPlan, nowMs: number): BackupJob['status'] {
 }
 
 export function renderJob(view: View, plan: JobPlan, nowMs: number): BackupJob {
-  const { subject, state, kind, schedule } = plan;
+  const { subject, state, schedule } = plan;
   const nodeId = state?.runnerId ?? subject?.nodeId;
   const nextMs = plan.problem === '' ? nextScheduledMs(schedule, seedOf(plan), nowMs) : undefined;
   return {
     repository: plan.repositoryName,
-    type: subject?.type ?? (kind === 'prune' || kind === 'verify' ? kind : 'server'),
+    type: typeOf(plan),
     project: subject?.project ?? '',
     name: subject?.name ?? '',
     pool: subject?.pool ?? '',

@@ -18,13 +18,24 @@ import { Settings } from '../../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { refOf } from '../../storage/core/volume-names.js';
 import { StoreOf } from '../../store.port.js';
-import { DiskViews } from '../../storage/core/disk-views.port.js';
-import type { Subject } from '../core/subjects.js';
+import { DiskViews, type DiskViewsRequest } from '../../storage/core/disk-views.port.js';
+import { hasDisk, type Subject } from '../core/subjects.js';
 import type { BackupOrder, WorkOrder } from '../core/work-order.js';
 import { quiesces } from './file-backups.js';
 import { type Description, SubjectDescriptions } from './subject-descriptions.js';
+import { nested } from '../../storage/core/nested.js';
+import { PATIENT, whileAnswering } from './answering.js';
+import type { SetInstant } from './set-instant.js';
 
 const READER = 'backup';
+/** Replication waits for the disks during this wait. After it they are released, and read again later. */
+const LOCK_PATIENCE_MS = 60_000;
+
+/** The part of a set that is not disks. */
+interface WithFiles {
+  readonly atInstant: () => Promise<void>;
+  readonly save: (order: BackupOrder) => Promise<void>;
+}
 
 interface DiskRead {
   readonly view: DiskView;
@@ -48,30 +59,29 @@ export class DiskBackups {
     @Inject(SubjectDescriptions) private readonly descriptions: SubjectDescriptions,
   ) {}
 
-  async save(subject: Subject, order: BackupOrder): Promise<SavedSnapshot> {
-    const { restic, progress, signal } = order;
-    let described = this.descriptions.of(subject);
+  /** Stores the members of a set that are disks. */
+  async save(instant: SetInstant, order: BackupOrder, files: WithFiles): Promise<void> {
+    const members = instant.plan.members.filter(({ subject }) => hasDisk(subject));
+    const described = members.map((member) => instant.of(member));
+    const root = described.find(({ subject }) => subject.kind === 'instance');
     let sideFiles: TreeEntry[] = [];
     const atInstant = async (): Promise<void> => {
-      described = this.descriptions.of(subject);
-      const { pool, volume } = described;
-      if (subject.kind === 'instance') sideFiles = await readSideFiles(pool.driver.volumes.path(pool.spec, refOf(volume)));
+      if (root !== undefined) sideFiles = await readSideFiles(root.pool.driver.volumes.path(root.pool.spec, refOf(root.volume)));
+      await files.atInstant();
     };
-    try {
-      return await this.read(described, { quiesce: quiesces(described), atInstant, signal }, async ({ view, time, earlier, keep }) => {
-        const blocks = await BlockList.of(view, order.full ? undefined : earlier, {
-          signal,
-          onProgress: progress.step('Reading the disk'),
-        });
-        const shown = { onProgress: progress.step('Storing blocks'), onLocked: progress.onLocked };
-        const saved = await saveDisk(restic, { ...described, ...shown, view, time, blocks, earlier, sideFiles, signal });
-        await keep(blocks);
-        return saved;
-      });
-    } catch (error) {
-      if (error instanceof StaleBlockList) await rm(this.listOf(described.volume.id), { force: true });
-      throw error;
-    }
+    const quiesce = (root === undefined ? described : [root]).every(quiesces);
+    const pauses = quiesce && members.length < instant.plan.members.length;
+    await this.read(described, { quiesce, pauses, atInstant, signal: order.signal }, (reads) =>
+      whileAnswering(order, PATIENT, async (signal) => {
+        const held = { ...order, signal, lockPatienceMs: LOCK_PATIENCE_MS };
+        await files.save(held);
+        for (const [index, member] of members.entries()) {
+          const read = reads[index];
+          invariant(read !== undefined, 'each disk has a view');
+          instant.add(member, await this.saveOne(instant.of(member), read, member.subject.kind === 'instance' ? sideFiles : [], held));
+        }
+      }),
+    );
   }
 
   /**
@@ -79,7 +89,9 @@ export class DiskBackups {
    * right in any case. @returns How many blocks differ. Undefined: it would read everything anyway.
    */
   compare(subject: Subject, { progress, signal }: Pick<WorkOrder, 'progress' | 'signal'>): Promise<number | undefined> {
-    return this.read(this.descriptions.of(subject), { quiesce: false, signal }, async ({ view, earlier, keep }) => {
+    return this.read([this.descriptions.of(subject)], { quiesce: false, signal }, async ([read]) => {
+      invariant(read !== undefined, 'each disk has a view');
+      const { view, earlier, keep } = read;
       if (view.changed === undefined || earlier?.bytes !== view.bytes) return undefined;
       const believed = await BlockList.of(view, earlier, { signal, onProgress: () => undefined });
       const real = await BlockList.of(view, undefined, { signal, onProgress: progress.step(`Comparing ${subject.name}`) });
@@ -99,20 +111,45 @@ export class DiskBackups {
     }
   }
 
+  private async saveOne(
+    described: Description,
+    read: DiskRead,
+    sideFiles: readonly TreeEntry[],
+    order: BackupOrder,
+  ): Promise<SavedSnapshot> {
+    const { restic, progress, signal, lockPatienceMs } = order;
+    const { view, time, earlier, keep } = read;
+    try {
+      const blocks = await BlockList.of(view, order.full ? undefined : earlier, { signal, onProgress: progress.step('Reading the disk') });
+      const run = { onProgress: progress.step('Storing blocks'), onLocked: progress.onLocked, lockPatienceMs, signal };
+      const saved = await saveDisk(restic, { ...described, ...run, view, time, blocks, earlier, sideFiles });
+      await keep(blocks);
+      return saved;
+    } catch (error) {
+      if (error instanceof StaleBlockList) await rm(this.listOf(described.volume.id), { force: true });
+      throw error;
+    }
+  }
+
   private read<T>(
-    { volume }: Description,
-    request: { readonly quiesce: boolean; readonly atInstant?: () => Promise<void>; readonly signal: AbortSignal },
-    work: (read: DiskRead) => Promise<T>,
+    described: readonly Description[],
+    request: Omit<DiskViewsRequest, 'disks'>,
+    work: (reads: readonly DiskRead[]) => Promise<T>,
   ): Promise<T> {
-    return this.locks.run(String(volume.id), async () => {
-      const [path, mark] = [this.listOf(volume.id), randomUUID()];
-      const stored = await BlockList.load(path);
-      const disks = [{ volume, reader: READER, mark, since: stored?.mark }];
-      return this.views.read({ ...request, disks }, ([view]) => {
-        invariant(view !== undefined, 'each disk has a view');
-        return work({ view, time: clock.timestamp(), earlier: stored?.list, keep: (blocks) => blocks.save(path, mark) });
-      });
-    });
+    const locked = async (): Promise<T> => {
+      const mark = randomUUID();
+      const stored = await Promise.all(described.map(({ volume }) => BlockList.load(this.listOf(volume.id))));
+      const disks = described.map(({ volume }, index) => ({ volume, reader: READER, mark, since: stored[index]?.mark }));
+      return this.views.read({ ...request, disks }, (views) =>
+        work(
+          views.map((view, index) => ({
+            ...{ view, time: clock.timestamp(), earlier: stored[index]?.list },
+            keep: (blocks) => blocks.save(this.listOf(disks[index]?.volume.id ?? 0), mark),
+          })),
+        ),
+      );
+    };
+    return nested(described.map(({ volume }) => String(volume.id)).sort(), (key, inner) => this.locks.run(key, inner), locked);
   }
 
   private get folder(): string {

@@ -14,9 +14,10 @@ import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { describeVolume } from '../../storage/volume-exports/volume-export-render.js';
 import { StoreOf } from '../../store.port.js';
 import type { UsablePool } from '../../storage/core/usable-pool.js';
-import { labelsOf } from '../core/backup-labels.js';
-import { findSubject, seriesOf, shownName, type Subject } from '../core/subjects.js';
+import { homeTag, labelsOf } from '../core/backup-labels.js';
+import { findSubject, shownName, type Subject } from '../core/subjects.js';
 import { describeReferences } from '../../instances/exports/export-references.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 
 export interface Description {
   readonly subject: Subject;
@@ -39,7 +40,7 @@ export class SubjectDescriptions {
   ) {}
 
   /** Of the subject as it is now. @throws Fault `conflict` when it is no longer here under this name */
-  of(given: Subject): Description {
+  of(given: Subject, series = ''): Description {
     return this.store.readNow((view) => {
       const subject = findSubject(view, given);
       const { id: memberId, name: member } = this.thisMember;
@@ -47,12 +48,13 @@ export class SubjectDescriptions {
         subject === undefined ||
         shownName(subject) !== shownName(given) ||
         subject.pool !== given.pool ||
-        (subject.nodeId ?? memberId) !== memberId
+        (subject.kind === 'volume' ? (subject.volume.nodeId ?? memberId) : subject.nodeId) !== memberId
       )
         throw conflict(`${shownName(given)} was deleted, renamed or moved during its backup`);
       const pool = this.mounts.usable(subject.pool);
       const common = { name: subject.name, backend: pool.driver.definition.name, pool: subject.pool, snapshots: [], optimized: false };
-      const labels = labelsOf(subject, seriesOf(subject), member);
+      const { host, tags } = labelsOf(subject, series, member);
+      const labels = { host, tags: [...tags, homeTag({ cluster: this.store.cluster, projectId: getProject(view, subject.project).id })] };
       if (subject.kind === 'volume') {
         const index = backupIndexYaml({ ...common, type: 'custom', config: describeVolume(view, subject.volume, false) });
         return { subject, volume: subject.volume, pool, labels, index };
@@ -60,7 +62,7 @@ export class SubjectDescriptions {
       const { instance: record } = subject;
       const volume = this.specs.volumeOf(record);
       const config = describeForBackup(view, { record, rendered: this.instances.render(record), volume, withSnapshots: false, memberId });
-      // Their content is in backups of their own. A restore recognizes them by this.
+      // Their content is in backups of their own. A restore creates or recognizes them by this.
       const dependents = dependentsOf(view, record).map((one) => describeDependent(view, memberId, one.volume, false));
       const indexed = { ...config, dependent_volumes: dependents, x_references: describeReferences(view, this.store.cluster, record, []) };
       const index = backupIndexYaml({ ...common, type: record.type, config: indexed });

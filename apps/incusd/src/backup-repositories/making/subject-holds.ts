@@ -8,9 +8,11 @@ import { InstanceSnapshotKind } from '../../instances/snapshots/instance-snapsho
 import { RunningCopies } from '../../instances/snapshots/running-copies.js';
 import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
 import { StoreOf } from '../../store.port.js';
-import type { Subject } from '../core/subjects.js';
+import { hasDisk, type Subject } from '../core/subjects.js';
+import { LOCK_TIMEOUT_MS } from '../../changes/lock-wait.js';
+import { nested } from '../../storage/core/nested.js';
 
-/** Keeps the files of a container or custom volume from changing. */
+/** Keeps the files of containers and custom volumes from changing. */
 @Injectable()
 export class SubjectHolds {
   constructor(
@@ -21,9 +23,16 @@ export class SubjectHolds {
     @Inject(RunningCopies) private readonly copies: RunningCopies,
   ) {}
 
-  /** Runs `work` while nothing restores, renames, moves or deletes the subject. */
-  locked<T>(subject: Subject, work: () => Promise<T>): Promise<T> {
-    return subject.kind === 'instance' ? this.instances.exclusive(subject.instance, work) : this.volumeLocks.run(subject.volume, work);
+  /**
+   * Runs `work` while nothing restores, renames, moves or deletes the subjects.
+   * @param isInstanceLocked The caller has the lock of the instance among them.
+   */
+  locked<T>(subjects: readonly Subject[], isInstanceLocked: boolean, work: () => Promise<T>): Promise<T> {
+    const instance = subjects.find((one) => one.kind === 'instance')?.instance;
+    const volumes = subjects.flatMap((one) => (one.kind === 'volume' && !hasDisk(one) ? [one.volume] : []));
+    // An export can keep a volume for hours, and the instance must not wait that long.
+    const locked = (): Promise<T> => this.volumeLocks.runAll(volumes, work, instance === undefined ? {} : { timeoutMs: LOCK_TIMEOUT_MS });
+    return instance === undefined || isInstanceLocked ? locked() : this.instances.exclusive(instance, locked);
   }
 
   /** The running instances that can write to the subject. Those of other members cannot be frozen from here. */
@@ -40,12 +49,15 @@ export class SubjectHolds {
     };
   }
 
-  /** Runs `work` with the subject's writers frozen. Must be called while holding its lock. */
-  frozen<T>(caller: Caller | undefined, subject: Subject, work: () => Promise<T>): Promise<T> {
-    if (subject.kind === 'instance') return this.copies.still(caller, subject.instance, work);
-    // With a limit on the wait: an instance may be waiting for the volume's lock.
-    const freezing = (inner: () => Promise<T>, instance: InstanceRecord) => (): Promise<T> =>
-      this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.copies.still(caller, instance, inner));
-    return this.writers(subject).here.reduceRight(freezing, work)();
+  /** Runs `work` with the writers of the subjects frozen. Must be called inside {@link locked}. */
+  frozen<T>(caller: Caller | undefined, subjects: readonly Subject[], work: () => Promise<T>): Promise<T> {
+    const writers = new Map(subjects.flatMap((subject) => this.writers(subject).here).map((instance) => [instance.id, instance]));
+    const isLocked = ({ id }: InstanceRecord): boolean => subjects.some((one) => one.kind === 'instance' && one.id === id);
+    const freeze = (instance: InstanceRecord, inner: () => Promise<T>): Promise<T> =>
+      isLocked(instance)
+        ? this.copies.still(caller, instance, inner)
+        : // With a limit on the wait: an instance may be waiting for the volume's lock.
+          this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.copies.still(caller, instance, inner));
+    return nested([...writers.values()], freeze, work);
   }
 }

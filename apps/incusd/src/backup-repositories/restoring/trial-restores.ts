@@ -1,92 +1,79 @@
-import { randomBytes } from 'node:crypto';
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
-import { findInstance, getInstance, listInstanceNames } from '@incus/db/repositories/instances/instances.repository.js';
-import { getProfile, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { notFound, publicMessageOf } from '@incus/base/fault.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { findInstance, getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { ifPresent } from '@incus/drivers/host/files/if-present.js';
-import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
+import { failedBy } from '@incus/drivers/restic/restic-complaints.js';
 import type { Caller } from '../../access/caller.js';
-import { Settings } from '../../config/settings.js';
-import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { isStartProtected } from '../../instances/core/security-keys.js';
-import { InstancePowerService } from '../../instances/lifecycle/instance-power.service.js';
-import { PLAIN_START } from '../../instances/lifecycle/power-actions.js';
-import { InstanceDeleteService } from '../../instances/update/instance-delete.service.js';
 import { StoreOf } from '../../store.port.js';
-import type { FoundBackup } from '../core/backup-catalog.js';
-import { BackupRestores, type RestoreWork } from './backup-restores.js';
-import { asTrial } from './trial-instance.js';
+import { BackupCatalog, type FoundBackup } from '../core/backup-catalog.js';
+import { isComplete, isDamaged } from '../core/repository-contents.js';
+import { requireLayout } from '../core/backup-labels.js';
+import type { Subject } from '../core/subjects.js';
+import type { WorkOrder } from '../core/work-order.js';
+import { Findings } from '../jobs/job-claims.js';
+import { BackupRestores } from './backup-restores.js';
+import { BootChecks } from './boot-checks.js';
+import { daemonIn, ScratchInstances } from './scratch-instances.js';
 
-/** An init that cannot run ends within this time. */
-const MUST_RUN_MS = 2_000;
+const BOOT_SECONDS = 300;
 
-/** Restores a backup into a scratch instance, starts it, and deletes it. A file with its random name outlives a crash. */
+/** Restores a backup with its set into a scratch instance, boots it, and deletes it. */
 @Injectable()
 export class TrialRestores {
-  private readonly underway = new Set<string>();
-
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(Settings.token) private readonly settings: Settings,
+    @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
     @Inject(BackupRestores) private readonly restores: BackupRestores,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
-    @Inject(InstanceDeleteService) private readonly deletion: InstanceDeleteService,
-    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(ScratchInstances) private readonly scratch: ScratchInstances,
+    @Inject(BootChecks) private readonly boots: BootChecks,
   ) {}
 
-  /** In the caller's project, on this member. @throws Fault when a step fails */
-  async try(caller: Caller, found: FoundBackup, work: RestoreWork): Promise<void> {
-    const name = `trial-${randomBytes(8).toString('hex')}`;
-    this.underway.add(name);
+  /** For each instance of the caller's project, also for a deleted one, the backup that a restore would take. @throws NewerFormat */
+  async latestIn(caller: Caller, { repository }: WorkOrder): Promise<FoundBackup[]> {
+    const opened = await this.catalog.open(caller, repository.name);
+    opened.contents.snapshots.forEach(requireLayout);
+    const rank = (backup: RepositoryBackup): number =>
+      4 * Number(!backup.foreign) + 2 * Number(Boolean(backup.owner)) + Number(isComplete(backup));
+    const latest = new Map<string, RepositoryBackup>();
+    for (const backup of opened.reachable) {
+      const { project, name } = backup.owner ?? backup;
+      if (project !== caller.project || backup.type === 'custom' || isDamaged(repository, backup.id)) continue;
+      if (rank(backup) >= rank(latest.get(name) ?? backup)) latest.set(name, backup);
+    }
+    return [...latest.values()].map((backup) => ({ ...opened, backup }));
+  }
+
+  /** A trial of the latest backup of an instance. @throws Findings, unless the repository is out of reach */
+  async drill(subject: Subject, order: WorkOrder, warn: (text: string) => void): Promise<RepositoryBackup> {
+    const caller = order.caller ?? daemonIn(subject.project, order.signal);
+    const found = (await this.latestIn({ ...caller, signal: order.signal }, order)).find(
+      ({ backup }) => backup.owner?.name === subject.name,
+    );
     try {
-      await mkdir(this.folder, { recursive: true, mode: 0o700 });
-      await writeFile(join(this.folder, name), '', { flush: true });
-      await this.restores.restore(caller, found, { name, pool: '' }, work, (described) => this.isolated(caller, described));
+      if (found === undefined) throw notFound(`${order.restic.shown} has no backup of instance ${quote(subject.name)}`);
+      const note = await this.try(caller, found, order);
+      if (note !== '') warn(note);
+      return found.backup;
+    } catch (error) {
+      throw order.signal.aborted || failedBy(error, 'unreachable') ? error : new Findings(publicMessageOf(error));
+    }
+  }
+
+  /** In the caller's project, on this member. @returns What was not tested. @throws Fault when a step fails */
+  try(caller: Caller, found: FoundBackup, { progress, signal }: WorkOrder): Promise<string> {
+    const { owner, left_out: leftOut = [] } = found.backup;
+    const timeout =
+      owner && this.store.readNow((view) => findInstance(view, owner.project, owner.name))?.expandedConfig['backups.drill.timeout'];
+    return this.scratch.during(async (name) => {
+      await this.restores.createInstance(caller, found, { name, pool: '' }, { progress, signal, warn: () => undefined }, true);
       const instance = await this.store.read((view) => getInstance(view, caller.project, name));
-      if (isStartProtected(instance)) return work.progress.say(`Not starting the copy of ${found.backup.name}: it has start protection`);
-      work.progress.say(`Starting a copy of ${found.backup.name}`);
-      await this.power.apply(caller, instance, PLAIN_START, work.signal);
-      if (await this.runtime.untilStopped(instance.id, MUST_RUN_MS))
-        throw new Fault('internal', 'The restored instance stopped right after its start');
-    } finally {
-      await this.remove(caller, name).finally(() => this.underway.delete(name));
-    }
-  }
-
-  /** Deletes the scratch instances that a crash or a failure has left. */
-  async sweep(): Promise<void> {
-    for (const name of (await ifPresent(readdir(this.folder))) ?? []) if (!this.underway.has(name)) await this.remove(undefined, name);
-  }
-
-  private isolated({ project }: Caller, described: DescribedBackup): DescribedBackup {
-    return this.store.readNow((view) => {
-      const home = effectiveProject(view, project, 'profiles');
-      const names = described.config.container.profiles.filter((name) => profileExists(view, home, name));
-      return asTrial(
-        described,
-        names.map((name) => getProfile(view, home, name)),
-      );
+      if (isStartProtected(instance)) return 'It was restored, but not started: it has start protection';
+      progress.say(`Starting a copy of ${(owner ?? found.backup).name}`);
+      await this.boots.boot(caller, instance, Number(timeout || BOOT_SECONDS) * 1000, signal);
+      return leftOut.length === 0 ? '' : `It ran without these volumes, which its backup does not hold: ${leftOut.join(', ')}`;
     });
-  }
-
-  private async remove(caller: Caller | undefined, name: string): Promise<void> {
-    const instance = await this.store.read((view) => {
-      const found = listInstanceNames(view, undefined).find((one) => one.name === name);
-      return found && findInstance(view, found.project, name);
-    });
-    if (instance !== undefined) {
-      const kill = { ...PLAIN_START, action: 'stop', force: true };
-      if (this.runtime.isRunning(instance.id)) await this.power.apply(caller, instance, kill, new AbortController().signal);
-      await this.deletion.remove(caller, instance);
-    }
-    await rm(join(this.folder, name), { force: true });
-  }
-
-  private get folder(): string {
-    return join(this.settings.paths.dir, 'backup-trials');
   }
 }

@@ -20,11 +20,13 @@ import { rootDisk } from '../../instances/core/device-selectors.js';
 import { DAEMON_VOLUME_KEYS } from '../../storage/custom-volumes/daemon-storage-volumes.js';
 import { creationConfig, isInStateDirectory } from './recovered-pools.js';
 import type { Manifest } from './server-files.js';
+import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { isScratch } from '../core/subjects.js';
 
 const withoutVolatile = (config: ConfigMap): ConfigMap =>
   Object.fromEntries(Object.entries(config).filter(([key]) => !key.startsWith('volatile.')));
 
-const customVolumes = (view: View): StorageVolumeRecord[] =>
+export const customVolumes = (view: View): StorageVolumeRecord[] =>
   storagePoolNames(view).flatMap((pool) => listStorageVolumes(view, pool).filter(({ type }) => type === 'custom'));
 
 export function lostContent(view: View, nodes: readonly NodeRecord[], manifest: Manifest): (LostMember | LostObject)[] {
@@ -45,20 +47,33 @@ export function lostContent(view: View, nodes: readonly NodeRecord[], manifest: 
       volumes: own.map((one) => ({ pool: one.pool, name: one.name, config: withoutVolatile(one.config) })),
     };
   });
+  const objects = lostObjects(view, [...volumes], nameOf).filter((object) => !isScratch(object));
+  return [...members, ...objects.map(({ rowId: _rowId, ...object }) => object)];
+}
+
+/** All instances and these volumes, as a recovery knows them. @param nameOf Gives the `member` for a location. */
+export function lostObjects(
+  view: View,
+  volumes: readonly StorageVolumeRecord[],
+  nameOf: (location: string) => string,
+): (LostObject & { readonly rowId: number })[] {
   const grants = grantsByObject(view);
-  const lostVolumes = [...volumes].map(
-    ({ project, pool, name, location, createdAt, description, config }): LostObject => ({
-      ...{ kind: 'custom', project, pool, name, member: nameOf(location), createdAt },
+  const holders = new Map(listSeriesHolders(view).map(({ kind, id, series, lastBackups }) => [`${kind}/${id}`, { series, lastBackups }]));
+  const lostVolumes = volumes.map(
+    ({ id, project, pool, name, location, createdAt, description, config }): LostObject & { rowId: number } => ({
+      ...{ kind: 'custom', rowId: id, project, pool, name, member: nameOf(location), createdAt, ...holders.get(`volume/${id}`) },
       settings: { description, config: withoutVolatile(config) },
       grants: grants.get(`storage_volume/${project}/${pool}/${name}`) ?? [],
     }),
   );
-  const instances = listInstances(view, undefined).map((instance): LostObject => {
+  const instances = listInstances(view, undefined).map((instance): LostObject & { rowId: number } => {
     const { project, name, location, createdAt, description, config, devices, profiles, expandedConfig } = instance;
     const [priority = 0, delaySeconds = 0] = ['priority', 'delay'].map((key) => Number(expandedConfig[`boot.autostart.${key}`] ?? '0'));
     return {
       ...{
         kind: 'instance',
+        rowId: instance.id,
+        ...holders.get(`instance/${instance.id}`),
         project,
         pool: rootDisk(instance.expandedDevices)[1]['pool'] ?? '',
         name,
@@ -70,7 +85,7 @@ export function lostContent(view: View, nodes: readonly NodeRecord[], manifest: 
       ...(config['volatile.last_state.power'] === 'RUNNING' ? { start: { priority, delaySeconds } } : {}),
     };
   });
-  return [...members, ...lostVolumes, ...instances];
+  return [...lostVolumes, ...instances];
 }
 
 function grantsByObject(view: View): ReadonlyMap<string, readonly GroupRole[]> {

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { Item, LostObject } from '@incus/db/repositories/backups/backup-recovery.repository.js';
-import { seriesOf } from '../core/subjects.js';
+import { derivedSeries } from '../core/series.js';
 import { configAt } from './recovered-members.js';
 import { creationConfig, poolProblems } from './recovered-pools.js';
 import { type FoundBackup, type RecoveryFacts, recoverySteps } from './recovery-steps.js';
@@ -15,7 +15,13 @@ const lost = (name: string, fields: Partial<Item<LostObject>> = {}): Item<LostOb
 });
 const backup = (name: string, on: number, fields: Partial<FoundBackup> = {}): FoundBackup => {
   const subject = { type: fields.type ?? 'container', project: 'default', pool: 'fast', name, createdAt: day(2) };
-  const made = { id: `${name}@${on}`, repository: 'offsite', series: seriesOf(subject), location: 'one', created_at: day(on) };
+  const made = {
+    id: `${name}@${on}`,
+    repository: 'offsite',
+    series: derivedSeries({ ...subject, kind: subject.type === 'custom' ? 'custom' : 'instance' }),
+    location: 'one',
+    created_at: day(on),
+  };
   return { ...subject, ...made, size: 1, added: 1, ...fields };
 };
 const plan = (objects: Item<LostObject>[], backups: FoundBackup[], facts: Partial<RecoveryFacts> = {}): ReturnType<typeof recoverySteps> =>
@@ -38,6 +44,7 @@ test('the newer of the two backups decides settings, pool and member', () => {
 test('a backup of an earlier instance of the same name is not restored', () => {
   expect(plan([lost('web', { createdAt: day(1) })], [backup('web', 5)])).toEqual({
     steps: [],
+    lost: ['instance default/web'],
     notices: [
       'These have no backup, and are lost:',
       '  instance default/web',
@@ -51,6 +58,26 @@ test('what the database does not know is restored if it is newer, and named in a
   const { steps, notices } = plan([], [backup('deleted', 9), backup('late', 11), backup('late', 12)]);
   expect(steps).toMatchObject([{ id: 0, backup: { id: 'late@12' }, starts: false }]);
   expect(notices.join('\n')).toMatch(/newer.*\n {2}instance default\/late\n.*deleted.*\n {2}instance default\/deleted$/);
+});
+
+test('an instance keeps the backups of its former name, and takes the name of a newer backup', () => {
+  const [stored, linked] = [lost('a', { series: 'A' }), lost('b', { lastBackups: ['former@5'] })];
+  const backups = [backup('old', 4, { series: 'A' }), backup('former', 5), backup('next', 11, { series: 'C' })];
+  const { steps, notices } = plan([stored, linked, lost('c', { series: 'C' })], backups);
+  expect(steps.map((step) => [step.name, step.backup?.id])).toEqual([
+    ['a', 'old@4'],
+    ['b', 'former@5'],
+    ['next', 'next@11'],
+  ]);
+  expect(notices).toEqual([]);
+});
+
+test('an instance that has got the name of a renamed one does not get its backups', () => {
+  const { steps, lost: gone } = plan(
+    [lost('api', { series: 'A' }), lost('web', { createdAt: day(6) })],
+    [backup('web', 5, { series: 'A' })],
+  );
+  expect([steps.map(({ name }) => name), gone]).toEqual([['api'], ['instance default/web']]);
 });
 
 test('volumes come first, then instances by their priority', () => {

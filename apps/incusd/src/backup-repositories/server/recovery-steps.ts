@@ -3,10 +3,11 @@ import type { RecoveryStep } from '@incus/api/storage/backup-recovery.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Item, LostObject, Recovery } from '@incus/db/repositories/backups/backup-recovery.repository.js';
-import { seriesOf } from '../core/subjects.js';
+import { isComplete } from '../core/repository-contents.js';
+import { claimsOf } from '../core/series.js';
 import { section } from './lost-content.js';
 
-export type FoundBackup = RepositoryBackup & { readonly repository: string; readonly series: string };
+export type FoundBackup = RepositoryBackup & { readonly repository: string };
 type Named = Pick<LostObject, 'kind' | 'project' | 'pool' | 'name'>;
 
 export interface RecoveryFacts {
@@ -22,7 +23,12 @@ export interface RecoveryFacts {
 
 const labelOf = ({ kind, project, pool, name }: Named): string =>
   kind === 'custom' ? `volume ${project}/${pool}/${name}` : `instance ${project}/${name}`;
-const namedOf = (backup: FoundBackup): Named => ({ ...backup, kind: backup.type === 'custom' ? 'custom' : 'instance' });
+const namedOf = ({ type, project, pool, name }: FoundBackup): Named => ({
+  kind: type === 'custom' ? 'custom' : 'instance',
+  project,
+  pool,
+  name,
+});
 const isBefore = (a: string, b: string): boolean => Date.parse(a) < Date.parse(b);
 
 export const notBack = (member: string): string =>
@@ -46,7 +52,11 @@ interface Wanted extends Named {
   readonly backup: FoundBackup | undefined;
 }
 
-export function recoverySteps(facts: RecoveryFacts): { readonly steps: RecoveryStep[]; readonly notices: string[] } {
+export function recoverySteps(facts: RecoveryFacts): {
+  readonly steps: RecoveryStep[];
+  readonly notices: string[];
+  readonly lost: string[];
+} {
   const { wanted, unknown, deleted } = match(facts);
   const lost: string[] = [];
   const places = new Set<string>();
@@ -71,10 +81,11 @@ export function recoverySteps(facts: RecoveryFacts): { readonly steps: RecoveryS
     steps: steps
       .sort((a, b) => isInstance(a) - isInstance(b) || (b.start?.priority ?? 0) - (a.start?.priority ?? 0))
       .map(({ step }) => step),
+    lost,
     notices: [
       ...section('These have no backup, and are lost:', lost),
       ...section('These are newer than the backup of the server. They are restored, but not started:', unknown.map(labelOf)),
-      ...section('These were deleted or renamed before the backup of the server. "incus backup restore" brings one back:', deleted),
+      ...section('These were deleted before the backup of the server. "incus backup restore" brings one back:', deleted),
     ],
   };
 }
@@ -82,34 +93,60 @@ export function recoverySteps(facts: RecoveryFacts): { readonly steps: RecoveryS
 const taken = ({ backup }: Wanted): string =>
   `Its name is taken. Rename the one that has it, or restore the backup ${backup?.id.slice(0, 8) ?? ''} under a new name and use --give-up`;
 
+/** The latest complete set. Without one, the data of the root disk is better than none. */
+const latestOf = (backups: readonly FoundBackup[]): FoundBackup | undefined => backups.findLast(isComplete) ?? backups.at(-1);
+
 function match({ recovery, objects, backups }: RecoveryFacts): { wanted: Wanted[]; unknown: Wanted[]; deleted: string[] } {
-  const byLabel = groupBy(backups, (backup) => labelOf(namedOf(backup)));
-  const namesakes = groupBy(objects, labelOf);
   const isNewer = (backup: FoundBackup): boolean => isBefore(recovery.backedUpAt, backup.created_at);
+  const bySeries = groupBy(backups, ({ series }) => series);
+  const claims = claimsOf(objects, backups);
+  const claimants = groupBy(
+    [...claims.values()].flatMap(({ all }) => all),
+    (series) => series,
+  );
+  // The series of what was deleted before the backup of the server, or first backed up after it.
+  const others = [...bySeries].flatMap(([series, all]) => (claimants.has(series) ? [] : (latestOf(all) ?? [])));
+  const namesakes = groupBy(others.toSorted(byTime), (backup) => labelOf(namedOf(backup)));
   const wanted = objects.map((item): Wanted => {
-    // A backup of a different series is of an instance or volume that had the name before, or got it since.
-    const series = seriesOf({ ...item, type: item.kind === 'custom' ? 'custom' : 'container' });
-    const named = (byLabel.get(labelOf(item)) ?? []).filter((backup) => backup.series === series || isNewer(backup));
-    const own = named.filter(({ location }) => location === item.member);
-    const isBound = item.kind === 'custom' && item.member !== '';
-    const backup = (isBound && (own.length > 0 || namesakes.get(labelOf(item))?.length !== 1) ? own : named).at(-1);
-    const hasMoved = backup !== undefined && isNewer(backup) && item.member !== '';
-    return { ...item, item, backup, member: hasMoved ? backup.location : item.member };
+    const isOfMember = ({ location }: FoundBackup): boolean => item.kind !== 'custom' || item.member === '' || location === item.member;
+    // Release 0.2.0 gives one series to restored volumes of one name on several members.
+    const ofSeries = (series: string): FoundBackup[] =>
+      (bySeries.get(series) ?? []).filter((one) => claimants.get(series)?.length === 1 || isOfMember(one));
+    const own = latestOf((claims.get(item)?.all ?? []).flatMap(ofSeries).sort(byTime));
+    // A newer backup of a different series is of this object's first one, or of the object that has taken its name.
+    const heir = namesakes.get(labelOf(item))?.findLast((one) => isNewer(one) && isOfMember(one));
+    const isReplaced = heir !== undefined && (own === undefined || !isNewer(own) || (own.name === item.name && byTime(own, heir) < 0));
+    const backup = isReplaced ? heir : own;
+    if (backup === undefined || !isNewer(backup)) return { ...item, item, backup };
+    return { ...item, ...namedOf(backup), item, backup, member: item.member === '' ? '' : backup.location };
   });
-  const claims = groupBy(wanted, labelOf);
-  const others = [...byLabel].flatMap(([label, named]) => {
-    const claimed = (claims.get(label) ?? []).filter(({ backup }) => backup !== undefined);
-    if (claimed.some(({ kind, member }) => kind === 'instance' || member === '')) return [];
-    const latest = new Map(named.map((backup) => [backup.type === 'custom' ? backup.location : '', backup]));
-    return [...latest.values()]
-      .filter((backup) => claimed.length === 0 || (isNewer(backup) && !claimed.some(({ member }) => member === backup.location)))
-      .sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at));
-  });
+  const used = new Set(wanted.map(({ backup }) => backup));
+  const places = new Map<string, FoundBackup>();
+  for (const backup of others.toSorted(byTime)) places.set(placeOf({ ...namedOf(backup), member: backup.location }), backup);
+  const occupied = new Set(wanted.filter(({ backup }) => backup !== undefined).map(placeOf));
+  const unused = [...places].flatMap(([place, backup]) => (used.has(backup) || occupied.has(place) ? [] : backup));
+  const unknown = unused
+    .filter(isNewer)
+    .map((backup): Wanted => ({ ...namedOf(backup), item: undefined, member: backup.location, backup }));
+  const atInstant = withSets([...wanted, ...unknown], backups);
   return {
-    wanted,
-    unknown: others.filter(isNewer).map((backup) => ({ ...namedOf(backup), item: undefined, member: backup.location, backup })),
-    deleted: [...new Set(others.filter((backup) => !isNewer(backup)).map((backup) => labelOf(namedOf(backup))))],
+    wanted: wanted.map(atInstant),
+    unknown: unknown.reverse().map(atInstant),
+    deleted: [...new Set(unused.filter((backup) => !isNewer(backup)).map((backup) => labelOf(namedOf(backup))))],
   };
+}
+
+const byTime = (a: FoundBackup, b: FoundBackup): number => Date.parse(a.created_at) - Date.parse(b.created_at);
+
+/** Each member can have a volume of its own with one name. */
+const placeOf = (one: Named & Pick<Wanted, 'member'>): string => `${labelOf(one)} ${one.kind === 'custom' ? one.member : ''}`;
+
+/** A dependent volume gets the backup of its instance's instant, also if it has a later one. */
+function withSets(all: readonly Wanted[], backups: readonly FoundBackup[]): (one: Wanted) => Wanted {
+  const byId = new Map(backups.map((backup) => [backup.id, backup]));
+  const parts = all.flatMap(({ backup }) => backup?.volumes ?? []).filter(({ dependent }) => dependent);
+  const ofSeries = new Map(parts.map(({ series, backup }) => [series, byId.get(backup)]));
+  return (one) => ({ ...one, backup: (one.backup && ofSeries.get(one.backup.series)) ?? one.backup });
 }
 
 function stepOf(wanted: Wanted, recovery: Recovery, place: Pick<RecoveryStep, 'target' | 'error'>, exists: boolean): RecoveryStep {

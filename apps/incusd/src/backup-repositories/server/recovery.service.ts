@@ -22,8 +22,7 @@ import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { ALONE, type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import { isDamaged, knownSnapshots } from '../core/backup-catalog.js';
-import { BACKUP_TAG, backupOf, withoutRivals } from '../core/backup-labels.js';
+import { knownContents } from '../core/repository-contents.js';
 import { ResticRunner } from '../core/restic-runner.js';
 import { checkMoves, configAt, joinedNode, recoverMember } from './recovered-members.js';
 import { type FoundBackup, notBack, type RecoveryFacts, recoverySteps } from './recovery-steps.js';
@@ -59,14 +58,14 @@ export class RecoveryService {
       // Its end was interrupted.
       if (recovery === undefined) return { members: [], steps: [], notices: [] };
       const members = items.filter((item) => item.kind === 'member');
-      const { steps, notices } = recoverySteps({
+      const { steps, notices, lost } = recoverySteps({
         ...{ recovery, backups },
         objects: items.filter((item): item is Item<LostObject> => item.kind === 'instance' || item.kind === 'custom'),
         targetOf: this.targets(view, new Map([...members.map(({ name, heir }) => [name, heir] as const), ...heirs])),
         existing: (object, target) => creationDateOf(view, object, target),
       });
       const due = members.filter(({ state }) => state !== 'done').map((member) => this.renderMember(view, member));
-      return { members: due, steps, notices: [...recovery.notices, ...notices] };
+      return { members: due, steps, lost, notices: [...recovery.notices, ...notices] };
     });
   }
 
@@ -91,18 +90,12 @@ export class RecoveryService {
     for (const repository of this.store.readNow(listBackupRepositories).filter(({ name }) => !skipped.includes(name))) {
       const { name } = repository;
       const restic = await this.restics.of(repository);
-      const snapshots = await this.restics
-        .query(signal, () => knownSnapshots(restic, BACKUP_TAG, signal))
+      const { usable } = await this.restics
+        .query(signal, () => knownContents(restic, repository, signal))
         .catch((cause: unknown) => {
           throw faultFrom(`Cannot list the backups in ${quote(name)}. If it is lost too, use --skip-repository ${name}`, cause);
         });
-      found.push(
-        withoutRivals(snapshots, restic.tags).flatMap((snapshot) => {
-          const backup = backupOf(snapshot);
-          const isUsable = backup !== undefined && backup.type !== 'server' && !isDamaged(repository, backup.id);
-          return isUsable ? [{ ...backup, repository: name, series: snapshot.host }] : [];
-        }),
-      );
+      found.push(usable.filter(({ type }) => type !== 'server').map((backup) => ({ ...backup, repository: name })));
     }
     return found.flat().sort((a, b) => a.created_at.localeCompare(b.created_at));
   }

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound, publicMessageOf } from '@incus/base/fault.js';
-import type { BackupCheck, BackupRepositoryVerifyPost, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import type { BackupCheck, BackupRepositoryVerifyPost } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
 import {
   findBackupRepository,
@@ -8,12 +8,21 @@ import {
   setRepositoryDamage,
 } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { checkRepository, type Damage, dropDamagedData, forgetSnapshots, salvage } from '@incus/drivers/restic/restic-upkeep.js';
+import {
+  checkRepository,
+  clearUnreadableSnapshots,
+  type Damage,
+  dropDamagedData,
+  forgetSnapshots,
+  salvage,
+} from '@incus/drivers/restic/restic-upkeep.js';
 import { isReadable } from '@incus/drivers/restic/restore-volume.js';
 import type { Caller } from '../../access/caller.js';
 import { StoreOf } from '../../store.port.js';
-import { allBackups, isDamaged, knownSnapshots } from '../core/backup-catalog.js';
-import { BACKUP_TAG, DAMAGED_TAG, DRAFT_TAG } from '../core/backup-labels.js';
+import { dropRecords } from '../core/backup-records.js';
+import { knownContents, knownDrafts } from '../core/repository-contents.js';
+import { checkRecords } from './record-checks.js';
+import { BACKUP_TAG, DAMAGED_TAG } from '../core/backup-labels.js';
 import { shownName } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { TrialRestores } from '../restoring/trial-restores.js';
@@ -40,6 +49,7 @@ export class RepositoryVerifier {
       // First, so that a wrong name is refused before all data is read.
       if (post.restore && order.caller !== undefined) await this.tryRestores(order.caller, post.name, order, report);
       await this.checkData(post.repair, order, report);
+      checks.push(...(await checkRecords(this.store, order, post.repair)));
       checks.push(...(await this.sources.checkAll(order)));
     } finally {
       show(checks);
@@ -55,35 +65,42 @@ export class RepositoryVerifier {
     const common = { kind: 'repository', subject: repository.name } as const;
     progress.say('Checking the repository');
     // A backup with a newer layout stops a repair before its first change.
-    if (repairs) await knownSnapshots(restic, BACKUP_TAG, signal);
+    if (repairs) await knownContents(restic, repository, signal);
     let damage = await checkRepository(restic, run);
     let note = '';
+    let blocking: string[] = [];
     if (damage !== undefined) {
       // Recorded before the long search below, so that new backups are read back during it.
       await this.record(order, { text: damage.text, backups: [] });
-      if (repairs) await dropDamagedData(restic, damage, run);
+      if (repairs) {
+        blocking = await clearUnreadableSnapshots(restic, signal);
+        await dropDamagedData(restic, damage, run);
+      }
       const lost = await this.unreadable(damage, order, repairs, report);
       if (repairs) {
-        const drafts = await knownSnapshots(restic, DRAFT_TAG, signal);
+        const drafts = await knownDrafts(restic, signal);
         await forgetSnapshots(
           restic,
           drafts.map(({ id }) => id),
           run,
         );
+        await dropRecords(this.store, repository.id, lost);
         await salvage(restic, lost, { from: BACKUP_TAG, to: DAMAGED_TAG }, run);
         note = `Repaired: ${damage.text}`;
         damage = await checkRepository(restic, run);
       }
     }
     if (damage === undefined && (repository.damage !== undefined || note !== '')) await this.record(order, undefined);
-    const advice = repairs ? '' : `. Run "incus backup verify ${repository.name} --repair"`;
+    const removal =
+      blocking.length === 0 ? '' : `. restic cannot remove ${blocking.join(', ')}. Remove that from the repository, and repair again`;
+    const advice = repairs ? removal : `. Run "incus backup verify ${repository.name} --repair"`;
     report({ ...common, error: damage === undefined ? '' : `${damage.text}${advice}`, note });
   }
 
   /** Reads each backup, and takes those that fail out of the lists. @returns their IDs */
   private async unreadable({ text }: Damage, order: WorkOrder, repairs: boolean, report: Report): Promise<string[]> {
-    const { restic, progress, signal } = order;
-    const backups = await allBackups(restic, signal);
+    const { repository, restic, progress, signal } = order;
+    const { backups } = await knownContents(restic, repository, signal);
     const lost: string[] = [];
     for (const [index, backup] of backups.entries()) {
       progress.step('Looking for damaged backups')(index, backups.length);
@@ -98,22 +115,18 @@ export class RepositoryVerifier {
   }
 
   private async tryRestores(caller: Caller, name: string, order: WorkOrder, report: Report): Promise<void> {
-    const { repository, restic, signal } = order;
-    const latest = new Map<string, RepositoryBackup>();
-    for (const backup of await allBackups(restic, signal))
-      if (
-        backup.project === caller.project &&
-        !isDamaged(repository, backup.id) &&
-        backup.type !== 'custom' &&
-        [backup.name, ''].includes(name)
-      )
-        latest.set(backup.name, backup);
-    if (latest.size === 0)
+    const { restic, signal } = order;
+    const all = await this.trials.latestIn({ ...caller, signal }, order);
+    const latest = all.filter(({ backup }) => [(backup.owner ?? backup).name, ''].includes(name));
+    if (latest.length === 0)
       throw notFound(`${restic.shown} has no backup of ${name === '' ? 'an instance' : quote(name)} in project ${quote(caller.project)}`);
-    for (const backup of latest.values()) {
-      const error = await this.trials.try(caller, { repository, restic, backup }, order).then(() => '', publicMessageOf);
+    for (const found of latest) {
+      const outcome = await this.trials.try(caller, found, order).then(
+        (note) => ({ error: '', note }),
+        (error: unknown) => ({ error: publicMessageOf(error), note: '' }),
+      );
       signal.throwIfAborted();
-      report({ kind: 'restore', subject: shownName(backup), error, note: '' });
+      report({ kind: 'restore', subject: shownName({ ...found.backup, ...found.backup.owner }), ...outcome });
     }
   }
 

@@ -28,7 +28,7 @@ export class SourceChecks {
   async checkAll(order: WorkOrder): Promise<BackupCheck[]> {
     const plans = await this.store.read(listJobPlans);
     const checks: BackupCheck[] = [];
-    for (const { subject, repositoryName, state } of plans) {
+    for (const { subject, repositoryName, state } of plans.filter(({ kind }) => kind !== 'drill')) {
       if (subject === undefined || !hasDisk(subject) || repositoryName !== order.repository.name || !state?.succeededAt) continue;
       order.signal.throwIfAborted();
       order.progress.say(`Comparing ${subject.name}`);

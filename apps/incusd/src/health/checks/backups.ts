@@ -78,6 +78,12 @@ function wordsOf(job: ScheduledJob): JobWords {
       return { title: 'scheduled verification', url, run: incus('backup verify', [repository]) };
     case 'server':
       return { title: 'backup of the control plane', url, run: incus('backup create --server', [repository]) };
+    case 'drill':
+      return {
+        title: `recovery drill of instance ${named(name, project)}`,
+        url: link(project, 'instances', name),
+        run: incus('backup drill', [repository, name], { project }),
+      };
     case 'custom':
       return {
         title: `backup of volume ${volumeText(job)}`,

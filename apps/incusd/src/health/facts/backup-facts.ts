@@ -3,11 +3,10 @@ import type { BackupJob } from '@incus/api/storage/backup-repository.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { type JobPlan, listJobPlans, statusOf, typeOf } from '../../backup-repositories/jobs/job-plans.js';
+import { attachedVolumes, isInSet } from '../../backup-repositories/core/set-members.js';
 import { pastMs } from '@incus/base/clock.js';
-import { type JobPlan, listJobPlans, statusOf } from '../../backup-repositories/jobs/job-plans.js';
 
 export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'project' | 'name'> {
   /** Of a custom volume; otherwise empty. */
@@ -41,7 +40,8 @@ export const hasFailed = ({ problem, error }: ScheduledJob): boolean => problem 
 export function backupFacts(view: View, nowMs: number, isClustered: boolean): BackupFacts {
   const names = new Map(isClustered ? listNodes(view).map(({ id, name }) => [id, name]) : []);
   const memberName: MemberName = (nodeId) => names.get(nodeId ?? 0) ?? '';
-  const plans = listJobPlans(view).filter(({ schedule }) => schedule !== '');
+  // A failed drill counts also if it was requested.
+  const plans = listJobPlans(view).filter(({ schedule, kind, state }) => schedule !== '' || (kind === 'drill' && Boolean(state?.error)));
   return {
     jobs: plans.map((plan) => jobOf(plan, nowMs, memberName)),
     repositories: listBackupRepositories(view).map(({ name, damage }) => ({ name, damage: damage?.text ?? '' })),
@@ -50,11 +50,11 @@ export function backupFacts(view: View, nowMs: number, isClustered: boolean): Ba
 }
 
 function jobOf(plan: JobPlan, nowMs: number, memberName: MemberName): ScheduledJob {
-  const { subject, kind, state, problem } = plan;
+  const { subject, state, problem } = plan;
   const volume = subject?.kind === 'volume' ? subject.volume : undefined;
   return {
     repository: plan.repositoryName,
-    type: subject?.type ?? (kind === 'prune' || kind === 'verify' ? kind : 'server'),
+    type: typeOf(plan),
     project: subject?.project ?? '',
     name: subject?.name ?? '',
     pool: volume?.pool ?? '',
@@ -68,21 +68,13 @@ function jobOf(plan: JobPlan, nowMs: number, memberName: MemberName): ScheduledJ
 
 function uncoveredVolumes(view: View, plans: readonly JobPlan[], memberName: MemberName): UncoveredVolume[] {
   const found = new Map<number, UncoveredVolume>();
-  for (const { subject, repositoryName: repository } of plans) {
-    if (subject?.kind !== 'instance') continue;
+  for (const { kind, subject, repositoryName: repository } of plans) {
+    if (kind !== 'instance' || subject?.kind !== 'instance') continue;
     const instance = { project: subject.project, name: subject.name };
-    for (const { id, project, pool, name, nodeId, contentType, config } of attachedVolumes(view, subject.instance))
+    const leftOut = attachedVolumes(view, subject.instance).filter((one) => !isInSet(subject.instance, one, true));
+    for (const { id, project, pool, name, nodeId, contentType, config } of leftOut.map(({ volume }) => volume))
       if (contentType !== 'iso' && !config['backups.schedule'] && !found.has(id))
         found.set(id, { project, pool, name, member: memberName(nodeId), repository, instance });
   }
   return [...found.values()];
 }
-
-const attachedVolumes = (view: View, { project, nodeId, expandedDevices }: InstanceRecord): StorageVolumeRecord[] =>
-  Object.values(expandedDevices).flatMap(({ type, pool = '', source = '' }) => {
-    if (type !== 'disk' || pool === '' || source === '') return [];
-    const [name = ''] = source.split('/');
-    return (
-      findStorageVolume(view, { project: effectiveProject(view, project, 'storage.volumes'), pool, type: 'custom', name, nodeId }) ?? []
-    );
-  });

@@ -58,7 +58,11 @@ export class ViewOpener {
       await request.atInstant?.();
       return plan.disks.flatMap(({ volume }) => opened.get(volume.id) ?? []);
     };
-    return expected.instance === undefined ? openNow() : this.runtime.exclusive(expected.instance.id, 'export', openNow);
+    return expected.instance === undefined ? openNow() : this.locked(expected.instance, request, openNow);
+  }
+
+  private locked<T>(instance: InstanceRecord, { pauses = false }: DiskViewsRequest, open: () => Promise<T>): Promise<T> {
+    return this.runtime.exclusive(instance.id, 'export', () => (pauses ? this.copies.still(undefined, instance, open) : open()));
   }
 
   /** Reads from a snapshot in the pool, so it needs no lock against a VM that writes to the disk. */
@@ -71,7 +75,7 @@ export class ViewOpener {
       return views;
     };
     const isRoot = instance !== undefined && disks.every(({ volume }) => volume.type !== 'custom');
-    return isRoot ? this.runtime.exclusive(instance.id, 'export', openNow) : openNow();
+    return isRoot ? this.locked(instance, request, openNow) : openNow();
   }
 
   /** The disks of the running VM come last, so that their instant is close to `atInstant`. */

@@ -31,7 +31,7 @@ export function parseOverrides(configHeader: string, devicesHeader: string): Imp
 /** Clients send UTF-8, and Node reads headers as Latin-1. */
 const entriesOf = (header: string): string[] => Buffer.from(header, 'latin1').toString().split(' ').filter(Boolean);
 
-const merged = (base: ConfigMap, changes: ConfigMap): ConfigMap =>
+export const merged = (base: ConfigMap, changes: ConfigMap): ConfigMap =>
   Object.fromEntries(Object.entries({ ...base, ...changes }).filter(([key]) => changes[key] !== ''));
 
 export function withConfig(backup: DescribedBackup, config: ConfigMap): DescribedBackup {

@@ -31,6 +31,7 @@ import type { ArrivingVolume } from '../../storage/dependents/dependent-arrivals
 import { DependentArchives, type ImportedDependent, withoutAbsentDependents } from '../../storage/dependents/dependent-archives.js';
 import { reportOutdated } from '../devices/device-rules.js';
 import { followReferences } from './export-references.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
@@ -81,6 +82,11 @@ export class ImportPlanner {
   /** The dependent volumes of a plan, from its archive. */
   dependentsIn(file: string, { dependents }: ImportPlan, signal: AbortSignal): ArrivingVolume[] {
     return dependents.map((one) => this.archives.arriving(one, file, signal));
+  }
+
+  /** The same, with the content that `fillOf` has for each disk. */
+  dependentsFrom({ dependents }: ImportPlan, fillOf: (device: string) => Fill, signal: AbortSignal): ArrivingVolume[] {
+    return dependents.map((one) => this.archives.filled(one, fillOf(one.device), signal));
   }
 
   private planInstance(view: View, caller: Caller, given: DescribedBackup, options: ImportOptions): ImportPlan {

@@ -58,11 +58,18 @@ export class InstanceImportService {
     });
   }
 
-  /** The same for a backup without snapshots whose files `fill` brings. */
-  async createFrom(caller: Caller, backup: DescribedBackup, options: ImportOptions, fill: Fill, signal: AbortSignal): Promise<void> {
+  /** The same for a backup without snapshots whose files `fillOf` brings: those of the root disk, or of the volume of a dependent disk. */
+  async createFrom(
+    caller: Caller,
+    backup: DescribedBackup,
+    options: ImportOptions,
+    fillOf: (device?: string) => Fill,
+    signal: AbortSignal,
+  ): Promise<void> {
     const plan = await this.planner.planDescribed(caller, backup, options);
     const release = this.names.reserve(plan.instance.project.name, plan.instance.name);
-    await this.carryOut(caller, plan, (to) => to.create(fill), signal).finally(release);
+    const dependents = this.planner.dependentsFrom(plan, fillOf, signal);
+    await this.carryOut(caller, plan, (to) => to.create(fillOf()), signal, dependents).finally(release);
   }
 
   private async carryOut(
@@ -70,7 +77,7 @@ export class InstanceImportService {
     plan: ImportPlan,
     unpack: (to: RestoredVolume) => Promise<void>,
     signal: AbortSignal,
-    volumes: readonly ArrivingVolume[] = [],
+    volumes: readonly ArrivingVolume[],
   ): Promise<void> {
     await this.writer.write(caller, plan, {
       dependents: { volumes },
@@ -84,12 +91,7 @@ export class InstanceImportService {
   private restoredVolume(plan: ImportPlan, made: () => void, signal: AbortSignal): RestoredVolume {
     const { ownerUid } = plan;
     const volume = { ...plan.volume, config: plan.volumeRows.volume.config };
-    const checked =
-      (fill: Fill): Fill =>
-      async (directory, disk, keepsNode) => {
-        await fill(directory, disk, keepsNode);
-        await requireRoot(volume.type, directory);
-      };
+    const checked = (fill: Fill): Fill => withRootCheck(volume.type, fill);
     return {
       create: (fill) => this.volumes.create(volume, checked(fill), ownerUid, () => undefined, signal).then(made),
       createSnapshot: (name, fill) => this.snapshots.create(volume, name, signal, checked(fill)),
@@ -105,7 +107,10 @@ const arrivedOf = ({ backup, volume, snapshots }: ImportPlan, file: string): Arr
   snapshots: snapshots.map(({ name }) => name),
 });
 
-async function requireRoot(type: InstanceType, directory: string): Promise<void> {
-  const isWhole = type === 'container' ? (await ifPresent(lstat(join(directory, 'rootfs'))))?.isDirectory() : await holdsDisk(directory);
-  if (isWhole !== true) throw invalid('Backup is missing a rootfs');
-}
+export const withRootCheck =
+  (type: InstanceType, fill: Fill): Fill =>
+  async (directory, disk, keepsNode) => {
+    await fill(directory, disk, keepsNode);
+    const isWhole = type === 'container' ? (await ifPresent(lstat(join(directory, 'rootfs'))))?.isDirectory() : await holdsDisk(directory);
+    if (isWhole !== true) throw invalid('Backup is missing a rootfs');
+  };

@@ -14,6 +14,7 @@ import type { RebuildPlan } from './rebuild-planner.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { effect } from '../../changes/participant.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volumes/instance-volume-transfers.port.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 
 /** Carries out a rebuild. The new files are unpacked into a temporary volume first. The old ones are kept until the rows are committed. */
 @Injectable()
@@ -49,8 +50,8 @@ export class RebuildWriter {
 
   /** @param exchange Runs while the temporary volume exists. `replace` gives the instance's volume its content, and keeps the former. */
   async withNewContent(
-    { volume, ownerUid }: RebuildPlan,
-    files: ImageFiles | undefined,
+    { volume, ownerUid }: Pick<RebuildPlan, 'volume' | 'ownerUid'>,
+    files: ImageFiles | Fill | undefined,
     signal: AbortSignal,
     exchange: (replace: () => Promise<void>) => Promise<void>,
   ): Promise<void> {

@@ -32,6 +32,7 @@ import { unmarkFreeNames } from '@incus/db/repositories/admission/deleted-volume
 import { DiskVolumes, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { outdatedDevices } from '../devices/device-rules.js';
 import type { OutdatedDevice } from '../devices/device-type.js';
+import { widerPolicy } from '@incus/api/values/keep-policy.js';
 
 export interface RestoreRequest {
   /** The snapshot, with or without the instance's name in front. */
@@ -115,13 +116,25 @@ function nextGeneration(instance: InstanceRecord): InstanceRecord {
   };
 }
 
-/** The instance with the snapshot's configuration and a new generation ID. */
-function restoredFrom(view: View, instance: InstanceRecord, snapshot: InstanceSnapshotRecord): InstanceRecord {
+/** The next prune would apply an earlier, shorter `backups.keep` to the backups that were made since. */
+function keptPolicy({ expandedConfig, profileContents }: InstanceRecord, config: ConfigMap): ConfigMap {
+  const restored = expand({ config, devices: {} }, profileContents).config['backups.keep'] ?? '';
+  const wider = widerPolicy(restored, expandedConfig['backups.keep'] ?? '');
+  return wider === restored ? {} : { 'backups.keep': wider };
+}
+
+/** The instance with the configuration of a snapshot or backup, and a new generation ID. */
+export function restoredFrom(
+  view: View,
+  instance: InstanceRecord,
+  snapshot: Pick<InstanceSnapshotRecord, 'config' | 'devices' | 'description'>,
+): InstanceRecord {
   const trusted = withTrustedVolatile(getProject(view, instance.project), instance.type, snapshot.config, instance.config);
   const remembered = Object.entries(trusted).filter(([key]) => !isCurrentState(key) && !HOST_NAME.test(key));
   const present = Object.entries(instance.config).filter(([key]) => isCurrentState(key));
   const config: ConfigMap = {
     ...withOwnIdentity(view, Object.fromEntries([...remembered, ...present]), instance),
+    ...keptPolicy(instance, trusted),
     'volatile.uuid.generation': randomUUID(),
   };
   const withRoot = withRootDisk(snapshot, instance.profileContents, rootDisk(instance.expandedDevices));

@@ -14,6 +14,7 @@ import { LiveUpdate } from '../update/live-update.service.js';
 import type { RestorePlan } from './restore-planner.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { type Change, effect } from '../../changes/participant.js';
+import type { Step } from '../../changes/step.js';
 
 /**
  * Restores the files, configuration and devices of a stopped instance. The old files are kept until the rows are committed. After a
@@ -35,8 +36,28 @@ export class SnapshotRollback {
   }
 
   /** Must be called while holding the instance's lock. */
-  async run(caller: Caller, plan: RestorePlan, signal: AbortSignal): Promise<void> {
-    const { instance, restored, snapshot } = plan;
+  run(caller: Caller, plan: RestorePlan, signal: AbortSignal): Promise<void> {
+    const { instance, snapshot } = plan;
+    const volume = this.specs.volumeOf(instance);
+    return this.replace(restoreOf(caller, plan, signal), plan.restored, {
+      apply: () => this.volumes.restore(volume, snapshot.name, signal),
+      rows: async (tx) => {
+        // An earlier saved state belongs to the replaced disks.
+        await setInstanceStateful(tx, instance.id, snapshot.stateful);
+        await this.volumes.restoreRow(tx, volume, snapshot.name);
+        tx.emit(eventOf(caller, 'instance-restored', instance, { snapshot: `${instance.name}/${snapshot.name}` }));
+      },
+    });
+  }
+
+  /** As {@link run}, for any source. @param content Replaces the files of the root volume. @param others Steps of the same change. */
+  async replace(
+    change: Change<'instance', 'restore'>,
+    restored: RestorePlan['restored'],
+    content: Required<Pick<Step, 'apply' | 'rows'>>,
+    others: readonly Step[] = [],
+  ): Promise<void> {
+    const { object: instance } = change;
     const volume = this.specs.volumeOf(instance);
     const generation = restored.config['volatile.uuid.generation'] ?? '';
     // A VM's disk may have grown since the snapshot. It is restored with its old size.
@@ -51,18 +72,12 @@ export class SnapshotRollback {
     };
     const rows = async (tx: Tx): Promise<void> => {
       await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), restored);
-      // An earlier saved state belongs to the replaced disks.
-      await setInstanceStateful(tx, instance.id, snapshot.stateful);
-      await this.volumes.restoreRow(tx, volume, snapshot.name);
-      tx.emit(eventOf(caller, 'instance-restored', instance, { snapshot: `${instance.name}/${snapshot.name}` }));
+      await content.rows(tx);
     };
-    await this.changes.runFor(restoreOf(caller, plan, signal), [
+    await this.changes.runFor(change, [
+      ...others,
       { apply: applyDevices },
-      {
-        records: [{ kind: 'instance-restore', volume, generation }],
-        apply: () => this.volumes.restore(volume, snapshot.name, signal),
-        rows,
-      },
+      { records: [{ kind: 'instance-restore', volume, generation }], apply: content.apply, rows },
       { apply: resize },
     ]);
     await this.sizes.reconcileRoot(instance.id, { overrides: true });

@@ -16,8 +16,10 @@ export interface DiskViewsRequest {
   readonly disks: readonly (DiskViewOrder & { readonly volume: StorageVolumeRecord })[];
   /** Flushes the guest's file systems before the instant, if it has an agent. They are not frozen. */
   readonly quiesce: boolean;
-  /** Called right after the instant, while holding the instance's lock: for NVRAM and TPM state. Keep it short. The guest is not paused. */
+  /** Called right after the instant, while holding the instance's lock: for NVRAM and TPM state. Keep it short. */
   readonly atInstant?: () => Promise<void>;
+  /** Pauses the VM from before the instant until `atInstant` has ended. */
+  readonly pauses?: boolean;
   readonly signal: AbortSignal;
 }
 

@@ -23,6 +23,7 @@ import { type ImportedVolume, VolumeImportService } from '../volume-exports/volu
 import { refOf } from '../core/volume-names.js';
 import { type ArrivingVolume, freePlaceOf } from './dependent-arrivals.js';
 import { DependentLocks, type Owner } from './dependent-locks.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 
 export interface PackedDependents {
   readonly described: readonly DependentBackupConfig[];
@@ -100,6 +101,10 @@ export class DependentArchives {
   arriving({ device, backup, volume, snapshots }: ImportedDependent, file: string, signal: AbortSignal): ArrivingVolume {
     const archive = { file, optimized: backup.optimized, layout: dependentLayout(layoutOf(volume), device), snapshots: backup.snapshots };
     return { volume, snapshots, make: (undo) => unpackVolume(archive, this.imports.restored(volume, undo, signal), signal) };
+  }
+
+  filled({ volume }: ImportedDependent, fill: Fill, signal: AbortSignal): ArrivingVolume {
+    return { volume, snapshots: [], make: (undo) => this.imports.restored(volume, undo, signal).create(fill) };
   }
 
   private async packed({ device, volume }: Dependent, withSnapshots: boolean) {

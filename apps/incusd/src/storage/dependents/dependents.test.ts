@@ -7,7 +7,8 @@ import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { Fault } from '@incus/base/fault.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { withRestoredDependents } from '../../backup-repositories/restoring/restored-dependents.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { planVolumes, withVolumes } from '../../backup-repositories/restoring/set-volumes.js';
 import { withoutAbsentDependents } from './dependent-archives.js';
 
 let slice: DaemonSlice;
@@ -222,8 +223,14 @@ test('an import or a restore from a repository does not adopt an unrelated volum
   const keyOf = ({ config }: DescribedBackup): string | undefined => config.container.devices['data']?.['dependent'];
   expect([backup(createdAt), backup()].map(withoutAbsentDependents).map(keyOf)).toEqual(['true', undefined]);
   expect(await setDisk({ dependent: '' })).toBe('');
-  const restored = (time: string): DescribedBackup =>
-    slice.store.readNow((view) => withRestoredDependents(view, backup(time), { project: 'default', name: 'd', nodeId: 1 }));
+  const target = { project: 'default', name: 'd', nodeId: 1, pool: 'pool', devices: {}, mode: 'new' } as const;
+  const restored = (time: string): DescribedBackup => {
+    const source = { backup: {} as RepositoryBackup, backups: [], described: backup(time) };
+    return withVolumes(
+      source.described,
+      slice.store.readNow((view) => planVolumes(view, source, target)),
+    );
+  };
   expect([createdAt, '2020-01-01T00:00:00Z'].map(restored).map(keyOf)).toEqual(['true', undefined]);
   expect(await setDisk({})).toBe('');
 });

@@ -1,8 +1,8 @@
 import type { Tx, View } from '../../store/store.js';
 import { hasBackupTables } from './backup-repositories.repository.js';
 
-/** `instance` and `volume` back up an object; the others belong to the repository. */
-export type BackupJobKind = 'instance' | 'volume' | 'server' | 'prune' | 'verify';
+/** `instance` and `volume` back up an object, and `drill` tests the backup of an instance; the others belong to the repository. */
+export type BackupJobKind = 'instance' | 'volume' | 'drill' | 'server' | 'prune' | 'verify';
 
 export interface BackupJobKey {
   readonly repositoryId: number;
@@ -34,7 +34,7 @@ const SELECT = `SELECT repository_id AS repositoryId, kind, COALESCE(instance_id
 const OF_KEY = 'repository_id = ? AND kind = ? AND instance_id IS ? AND storage_volume_id IS ?';
 
 const valuesOf = ({ repositoryId, kind, objectId }: BackupJobKey) =>
-  [repositoryId, kind, kind === 'instance' ? objectId : null, kind === 'volume' ? objectId : null] as const;
+  [repositoryId, kind, kind === 'instance' || kind === 'drill' ? objectId : null, kind === 'volume' ? objectId : null] as const;
 
 export const listBackupJobs = (view: View): BackupJobRecord[] =>
   hasBackupTables(view) ? view.all<BackupJobRecord>(`${SELECT} ORDER BY id`) : [];
@@ -44,7 +44,7 @@ export const findBackupJob = (view: View, key: BackupJobKey): BackupJobRecord | 
 
 /** Adds the job unless it exists, or its repository or object is gone. */
 export function ensureBackupJob(tx: Tx, key: BackupJobKey, now: string): BackupJobRecord | undefined {
-  const table = { instance: 'instances', volume: 'storage_volumes' }[key.kind as string];
+  const table = { instance: 'instances', drill: 'instances', volume: 'storage_volumes' }[key.kind as string];
   const exists = (from: string, id: number): boolean => tx.get(`SELECT 1 FROM ${from} WHERE id = ?`, id) !== undefined;
   if (!exists('backup_repositories', key.repositoryId) || (table !== undefined && !exists(table, key.objectId))) return undefined;
   if (findBackupJob(tx, key) === undefined)
@@ -63,7 +63,7 @@ export function updateBackupJob(tx: Tx, job: BackupJobRecord): void {
   );
 }
 
-const KEYS = "key IN ('backups.repository', 'backups.schedule') AND value <> ''";
+const KEYS = "key IN ('backups.repository', 'backups.schedule', 'backups.drill.schedule') AND value <> ''";
 
 /** The instances and custom volumes that have a job, or may have a key for backups. */
 export function backedUpIds(view: View): { readonly instances: number[]; readonly volumes: number[] } {

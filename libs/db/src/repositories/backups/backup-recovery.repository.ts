@@ -40,6 +40,9 @@ export interface LostObject {
   /** Empty on a standalone server, and for a volume that all members share. */
   readonly member: string;
   readonly createdAt: string;
+  /** As in `SeriesHolder`. Version 0.2.0 did not record them. */
+  readonly series?: string | null;
+  readonly lastBackups?: readonly string[];
   readonly settings: RecoveredSettings;
   readonly grants: readonly GroupRole[];
   /** Of an instance that was running. */

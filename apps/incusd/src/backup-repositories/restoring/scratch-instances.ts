@@ -1,0 +1,75 @@
+import { randomBytes } from 'node:crypto';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Inject, Injectable } from '@nestjs/common';
+import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import type { Caller } from '../../access/caller.js';
+import { Settings } from '../../config/settings.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { InstancePowerService } from '../../instances/lifecycle/instance-power.service.js';
+import { PLAIN_START } from '../../instances/lifecycle/power-actions.js';
+import { InstanceDeleteService } from '../../instances/update/instance-delete.service.js';
+import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
+import { StoreOf } from '../../store.port.js';
+import { isScratch } from '../core/subjects.js';
+import { syncDirectory } from '@incus/drivers/storage/trees/durable.js';
+
+/** For what the daemon does by itself in a project. The project's limits and restrictions still hold. */
+export const daemonIn = (project: string, signal: AbortSignal = new AbortController().signal): Caller => ({
+  ...{ identity: { kind: 'unix', username: 'root' }, project, allProjects: false, signal },
+  requestor: { username: '', protocol: 'internal', address: '' },
+});
+
+/** Names scratch instances, and deletes them with their volumes. A file with the random name outlives a crash. */
+@Injectable()
+export class ScratchInstances {
+  private readonly underway = new Set<string>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(Settings.token) private readonly settings: Settings,
+    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(InstanceDeleteService) private readonly deletion: InstanceDeleteService,
+    @Inject(StorageVolumesService) private readonly volumes: StorageVolumesService,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+  ) {}
+
+  async during<T>(work: (name: string) => Promise<T>): Promise<T> {
+    const name = `trial-${randomBytes(8).toString('hex')}`;
+    this.underway.add(name);
+    try {
+      await mkdir(this.folder, { recursive: true, mode: 0o700 });
+      await writeFile(join(this.folder, name), '', { flush: true });
+      await syncDirectory(this.folder);
+      return await work(name);
+    } finally {
+      await this.remove(name).finally(() => this.underway.delete(name));
+    }
+  }
+
+  /** Deletes what a crash or a failure has left. */
+  async sweep(): Promise<void> {
+    for (const name of (await ifPresent(readdir(this.folder))) ?? []) if (!this.underway.has(name)) await this.remove(name);
+  }
+
+  private async remove(name: string): Promise<void> {
+    const left = async (kind: string) =>
+      (await this.store.read(listSeriesHolders)).filter((one) => one.kind === kind && isScratch(one) && one.name.startsWith(name));
+    for (const { id } of await left('instance')) {
+      const instance = this.store.readNow((view) => findInstanceById(view, id));
+      if (instance?.name !== name) continue;
+      const kill = { ...PLAIN_START, action: 'stop', force: true };
+      if (this.runtime.isRunning(id)) await this.power.apply(undefined, instance, kill, new AbortController().signal);
+      await this.deletion.remove(undefined, instance);
+    }
+    for (const volume of await left('volume')) await this.volumes.remove(daemonIn(volume.project), { ...volume, type: 'custom' });
+    await rm(join(this.folder, name), { force: true });
+  }
+
+  private get folder(): string {
+    return join(this.settings.paths.dir, 'backup-trials');
+  }
+}

@@ -1,0 +1,130 @@
+/** Runs the planner of the recovery on the present database. It only reads. */
+import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { findSeries, listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { missingVolumes, type RepositoryContents } from '../core/repository-contents.js';
+import { holdersOf } from '../core/series.js';
+import { attachedVolumes } from '../core/set-members.js';
+import { isScratch } from '../core/subjects.js';
+import { type JobPlan, listJobPlans, statusOf } from '../jobs/job-plans.js';
+import { customVolumes, lostObjects } from './lost-content.js';
+import { type FoundBackup, recoverySteps } from './recovery-steps.js';
+
+export interface RestorePoint {
+  readonly repository: string;
+  /** The instant of the backup that a restore would take. Undefined: see `problem`. */
+  readonly restorableTo: string | undefined;
+  /** The ID of that backup. */
+  readonly backup: string | undefined;
+  /** Why it cannot be restored from this repository. Empty if it can. */
+  readonly problem: string;
+  /** Of an instance: its volumes that this backup does not hold. They may have backups of their own. */
+  readonly leftOut: readonly { readonly id: number; readonly pool: string; readonly name: string; readonly dependent: boolean }[];
+  readonly isScheduled: boolean;
+  readonly isOverdue: boolean;
+  /** The last recovery drill of an instance. `error` is empty if it passed; `passedAt` is that of the last one that did. */
+  readonly drill: { readonly at: string; readonly error: string; readonly passedAt: string | undefined } | undefined;
+}
+
+export interface ObjectOutlook {
+  /** For each repository that it has a backup in, or should have. */
+  readonly points: readonly RestorePoint[];
+  /** Names the files that its last backup lacks. Empty: none. */
+  readonly omission: string;
+}
+
+export interface Outlook {
+  /** By ID. The scratch instances of drills and their volumes are not among them. */
+  readonly instances: ReadonlyMap<number, ObjectOutlook>;
+  readonly volumes: ReadonlyMap<number, ObjectOutlook>;
+  /** `serverBackupAt`: of the latest backup of the control plane, which the recovery of all servers begins with. */
+  readonly repositories: readonly { readonly name: string; readonly problem: string; readonly serverBackupAt: string | undefined }[];
+}
+
+export interface Listing {
+  readonly repository: BackupRepositoryRecord;
+  /** Undefined: see `problem`. */
+  readonly contents: RepositoryContents | undefined;
+  readonly problem: string;
+}
+
+type Known = ReturnType<typeof lostObjects>[number];
+
+export function outlookOf(view: View, listings: readonly Listing[], nowMs: number): Outlook {
+  const objects = lostObjects(view, customVolumes(view), (location) => location).filter((object) => !isScratch(object));
+  const plans = new Map<string, JobPlan[]>();
+  for (const plan of listJobPlans(view))
+    plans.set(`${plan.kind}/${plan.subject?.id}`, [...(plans.get(`${plan.kind}/${plan.subject?.id}`) ?? []), plan]);
+  const attached = new Map(listInstances(view, undefined).map((instance) => [instance.id, attachedVolumes(view, instance)]));
+  const holders = listSeriesHolders(view);
+  const planned = new Map(
+    listings.map((listing) => [
+      listing.repository.name,
+      { ...listing, chosen: chosenBackups(objects, listing), holders: holdersOf(holders, listing.contents?.backups ?? []) },
+    ]),
+  );
+  const outlookFor = (object: Known): ObjectOutlook => {
+    const key = { kind: object.kind === 'custom' ? 'volume' : 'instance', id: object.rowId } as const;
+    const own = plans.get(`${key.kind}/${key.id}`) ?? [];
+    const drills = key.kind === 'instance' ? (plans.get(`drill/${key.id}`) ?? []) : [];
+    const points = [...new Set([...planned.keys(), ...own.map(({ repositoryName }) => repositoryName)])].flatMap(
+      (repository): RestorePoint[] => {
+        const [listed, plan] = [planned.get(repository), own.find(({ repositoryName }) => repositoryName === repository)];
+        const backup = listed?.chosen.get(object);
+        if (backup === undefined && plan === undefined) return [];
+        const problem = listed?.problem || problemOf(backup, plan);
+        const held = new Set(backup?.volumes?.map(({ series }) => listed?.holders.get(series)?.id));
+        const volumes = key.kind === 'instance' && backup !== undefined ? (attached.get(key.id) ?? []) : [];
+        return [
+          {
+            ...{ repository, problem, ...(problem === '' ? { restorableTo: backup?.created_at, backup: backup?.id } : NO_POINT) },
+            leftOut: volumes.flatMap(({ volume: { id, pool, name }, dependent }) => (held.has(id) ? [] : { id, pool, name, dependent })),
+            isScheduled: Boolean(plan?.schedule),
+            isOverdue: plan !== undefined && statusOf(plan, nowMs) === 'overdue',
+            drill: drillOf(drills.find(({ repositoryName }) => repositoryName === repository)),
+          },
+        ];
+      },
+    );
+    return { points, omission: points.length === 0 ? '' : (findSeries(view, key)?.omission ?? '') };
+  };
+  const ofKind = (kind: Known['kind']) => new Map(objects.filter((one) => one.kind === kind).map((one) => [one.rowId, outlookFor(one)]));
+  return {
+    instances: ofKind('instance'),
+    volumes: ofKind('custom'),
+    repositories: listings.map(({ repository: { name }, contents, problem }) => ({
+      ...{ name, problem },
+      serverBackupAt: contents?.usable.findLast(({ type }) => type === 'server')?.created_at,
+    })),
+  };
+}
+
+const NO_POINT = { restorableTo: undefined, backup: undefined };
+/** No backup is newer than the present database, whatever a clock has said. */
+const END_OF_TIME = '9999-01-01T00:00:00Z';
+
+function chosenBackups(objects: readonly Known[], { repository, contents }: Listing): Map<Known | undefined, FoundBackup | undefined> {
+  const backups = (contents?.usable ?? []).filter(({ type }) => type !== 'server').map((one) => ({ ...one, repository: repository.name }));
+  const byId = new Map(backups.map((backup) => [backup.id, backup]));
+  const { steps } = recoverySteps({
+    recovery: { kind: 'recovery', backedUpAt: END_OF_TIME, beganAt: END_OF_TIME, notices: [] },
+    objects: objects.map((object, index) => ({ ...object, id: index + 1, state: 'pending' })),
+    ...{ backups, targetOf: (member) => member, existing: () => undefined },
+  });
+  return new Map(steps.map(({ id, backup }) => [objects[id - 1], byId.get(backup?.id ?? '')]));
+}
+
+function problemOf(backup: FoundBackup | undefined, plan: JobPlan | undefined): string {
+  if (backup !== undefined)
+    return missingVolumes(backup) && `Its set is incomplete: the backup of ${missingVolumes(backup)} is gone or damaged`;
+  if (plan?.state?.succeededAt) return 'Its backups are gone from the repository, or damaged';
+  const error = plan?.problem || plan?.state?.error;
+  return error ? `It has no backup: ${error}` : 'It has no backup yet';
+}
+
+function drillOf(plan: JobPlan | undefined): RestorePoint['drill'] {
+  const { succeededAt, failedAt, startedAt, error = '' } = plan?.state ?? {};
+  const at = error === '' ? succeededAt : (failedAt ?? startedAt);
+  return at ? { at, error, passedAt: succeededAt ?? undefined } : undefined;
+}

@@ -1,0 +1,60 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { type InstanceRecord, setInstanceStateful } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Tx } from '@incus/db/store/store.js';
+import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import type { Caller } from '../../access/caller.js';
+import { type NewContent, VolumeReplacements } from '../../storage/volume-exports/volume-replacements.js';
+import { eventOf } from '../core/instance-events.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { reportOutdated } from '../devices/device-rules.js';
+import type { ImportOverrides } from '../exports/import-overrides.js';
+import { withRootCheck } from '../exports/instance-import.service.js';
+import { SnapshotRollback } from '../snapshots/snapshot-rollback.js';
+import { RebuildWriter } from '../rebuild/rebuild-writer.js';
+import { ReplacementPlanner } from './replacement-planner.js';
+
+export interface Replacement {
+  readonly backup: DescribedBackup;
+  readonly overrides: ImportOverrides;
+  readonly fill: Fill;
+  readonly volumes: readonly NewContent[];
+}
+
+/** Gives a stopped instance and its volumes the content and configuration of a backup: all or none, also after a crash. */
+@Injectable()
+export class InstanceReplacement {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(ReplacementPlanner) private readonly planner: ReplacementPlanner,
+    @Inject(RebuildWriter) private readonly writer: RebuildWriter,
+    @Inject(SnapshotRollback) private readonly rollback: SnapshotRollback,
+    @Inject(VolumeReplacements) private readonly volumes: VolumeReplacements,
+  ) {}
+
+  /** @throws Fault `invalid` */
+  requireStopped({ id, name }: Pick<InstanceRecord, 'id' | 'name'>): void {
+    if (this.runtime.isRunning(id)) throw invalid(`Instance ${quote(name)} is running. Stop it for a restore in place`);
+  }
+
+  run(caller: Caller, id: number, { backup, overrides, fill, volumes }: Replacement, signal: AbortSignal): Promise<void> {
+    return this.runtime.exclusive(id, 'restore', async () => {
+      const plan = await this.planner.plan(caller, id, backup, overrides);
+      const { instance, restored } = plan;
+      this.requireStopped(instance);
+      const decidedBy = { instanceId: id, generation: restored.config['volatile.uuid.generation'] ?? '' };
+      const rows = async (tx: Tx): Promise<void> => {
+        await setInstanceStateful(tx, id, false);
+        tx.emit(eventOf(caller, 'instance-restored', instance));
+      };
+      await this.volumes.during(caller, volumes, { decidedBy, signal }, (steps) =>
+        this.writer.withNewContent(plan, withRootCheck(instance.type, fill), signal, (apply) =>
+          this.rollback.replace({ kind: 'instance', action: 'restore', object: instance, caller }, restored, { apply, rows }, steps),
+        ),
+      );
+      reportOutdated(caller, instance.name, plan.outdated);
+    });
+  }
+}

@@ -1,0 +1,187 @@
+/** Series, sets, retention and drills with real containers. The tests run in order. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { BackupCommands, PASSWORD, resticPath, stockRestic } from '../fixtures/backup-commands.js';
+import { TestDaemon } from '../fixtures/daemon.js';
+import { busyboxImage } from '../fixtures/images/images.js';
+import { quickRepository } from '../fixtures/restic-repository.js';
+import { SLOW_POLL_MS, until } from '../fixtures/until.js';
+
+jest.setTimeout(180_000);
+
+const folder = mkdtempSync(join(tmpdir(), 'incus-ts-sets-'));
+const url = join(folder, 'r');
+let incus: BackupCommands;
+let restic: ReturnType<typeof stockRestic>;
+
+const guest = (name: string, script: string): string => incus.ok(`exec ${name} -- sh -ec`, script).trim();
+const inPool = (...path: string[]): string => join(incus.daemon.dir, 'storage-pools/default', ...path);
+const instances = (): string => incus.ok('list -f csv -c n').trim();
+const volumes = (): string[] => incus.ok('storage volume list default type=custom -f csv -c n').split('\n').filter(Boolean).sort();
+const write = (text: string): string => guest('db', `for d in /root /data /logs; do echo ${text} >$d/note; done`);
+const notes = (name: string): string[] => guest(name, 'cat /root/note /data/note /logs/note').split('\n');
+const latest = (name: string): RepositoryBackup => incus.backups('r', name).at(-1)!;
+/** Standard output and the warnings. */
+function said(line: string): string {
+  const { status, stdout, stderr } = incus.daemon.incus(line.split(' '), { client: 'ours' });
+  expect({ status, stderr }).toMatchObject({ status: 0 });
+  return stdout + stderr;
+}
+
+beforeAll(async () => {
+  incus = new BackupCommands(await TestDaemon.start({ name: 'backup-sets' }));
+  incus.ok('storage create default dir');
+  incus.ok('profile device add default root disk path=/ pool=default');
+  incus.ok('image import --alias bb', (await busyboxImage(join(folder, 'image'))).metadataPath);
+  await quickRepository(url, PASSWORD);
+  restic = stockRestic(await resticPath(), url);
+  incus.ok(`backup repository create r ${url} prune.schedule=@never --password-file -`);
+  incus.ok('init bb first -c backups.repository=r -c backups.keep=1');
+  for (const name of ['scratch', 'logs']) incus.ok('storage volume create default', name);
+  incus.ok('config device add first data disk pool=default source=scratch path=/data dependent=true');
+  incus.ok('config device add first logs disk pool=default source=logs path=/logs');
+});
+
+afterAll(async () => {
+  incus.daemon.incus(['stop', '--all', '--force']);
+  await incus.daemon.dispose();
+  rmSync(folder, { recursive: true });
+});
+
+test('a renamed instance and volume keep their series, and a new one with the old name begins its own', () => {
+  expect(said('backup create r first')).toContain('does not hold these attached volumes: default/logs');
+  incus.ok('rename first db');
+  incus.ok('storage volume rename default scratch data');
+  incus.ok('config set db backups.volumes=attached backups.keep=100');
+  incus.ok('start db');
+  write('monday');
+  incus.ok('backup create r db');
+  incus.ok('init --empty first');
+  incus.ok('backup create r first');
+  const seriesOf = (name: string): string[] => incus.backups('r', name).map(({ series }) => series);
+  const [own = ''] = seriesOf('db');
+  expect(seriesOf('db')).toEqual([own, own]);
+  expect(new Set(seriesOf('data')).size).toBe(1);
+  expect(seriesOf('first').map((series) => series === own)).toEqual([true, false]);
+  expect(
+    incus
+      .backups('r')
+      .filter(({ set }) => set === latest('db').set)
+      .map(({ created_at: time }) => time),
+  ).toEqual(Array(3).fill(latest('db').created_at));
+  incus.ok('delete first');
+});
+
+test('a restore in place takes the instance and its volumes to the requested time, and keeps the retention', () => {
+  const monday = latest('db');
+  write('tuesday');
+  incus.ok('config set db user.day=tuesday');
+  incus.ok('backup create r db');
+  expect(incus.refused('backup restore r db --in-place')).toContain('is running');
+  incus.ok('stop -f db');
+  incus.ok('config set db backups.keep=200');
+  incus.ok(`backup restore r db --in-place --at ${monday.created_at} -c user.why=test -d logs,readonly=true`);
+  incus.ok('start db');
+  expect(notes('db')).toEqual(['monday', 'monday', 'monday']);
+  expect(['user.day', 'user.why', 'backups.keep'].map((key) => incus.ok('config get db', key).trim())).toEqual(['', 'test', '200']);
+  expect(incus.ok('config device get db logs readonly')).toBe('true\n');
+  expect(incus.refused('backup restore r --volume default/logs --in-place')).toContain('used by a running instance');
+  incus.ok('stop -f db');
+  incus.ok('config device unset db logs readonly');
+  incus.ok('backup restore r --volume default/logs --in-place');
+  expect(readFileSync(inPool('custom/default_logs/note'), 'utf8')).toBe('tuesday\n');
+  expect(readdirSync(inPool('custom')).sort()).toEqual(['default_data', 'default_logs']);
+});
+
+test('a deleted instance comes back with its volumes, and an earlier backups.keep does not', () => {
+  const [oldest] = incus.backups('r', 'db');
+  incus.ok('delete db');
+  incus.ok('storage volume delete default logs');
+  expect(said(`backup restore r first db --id ${oldest?.id}`)).toContain('backups.keep is 100 instead of 1');
+  incus.ok('delete db');
+  incus.ok('backup restore r db');
+  incus.ok('start db');
+  expect(notes('db')).toEqual(['tuesday', 'tuesday', 'tuesday']);
+  expect(incus.backups('r', 'db')).toHaveLength(3);
+  expect(said('backup restore r db beside')).toContain('Volume "logs" of disk "logs" is not restored');
+  expect(volumes()).toEqual(['beside-data', 'data', 'logs']);
+  incus.ok('delete beside');
+});
+
+test('a drill boots the set without touching the original, and a failed one is a finding', () => {
+  const findings = (): string => incus.ok('query /1.0/x-health');
+  incus.ok('config set db healthcheck.interval=200ms', 'healthcheck.command=grep -q good /data/note /logs/note');
+  incus.ok('backup create r db');
+  write('good');
+  expect(incus.refused('backup drill r db')).toContain('is unhealthy: exit status 1');
+  expect(findings()).toMatch(/recovery drill of instance \\"db\\".* failed/);
+  incus.ok('backup create r db');
+  write('later');
+  expect(incus.ok('backup drill r db')).toContain('has passed the drill');
+  expect(findings()).not.toContain('recovery drill');
+  expect([instances(), volumes(), notes('db')[2]]).toEqual(['db', ['data', 'logs'], 'later']);
+});
+
+test('after a crash during a drill its copy is deleted, and a schedule that was missed runs the drill', async () => {
+  const drill = incus.daemon.incusInBackground(['backup', 'drill', 'r', 'db']);
+  await until(() => /trial-\w+,RUNNING/.test(incus.ok('list -f csv -c ns')), 10_000, 'the copy');
+  await incus.daemon.crash();
+  await incus.daemon.launch();
+  expect(await drill).toBe(1);
+  await until(() => instances() === 'db' && volumes().length === 2, 10_000, 'the cleanup', SLOW_POLL_MS);
+  incus.ok('config set db backups.drill.schedule=@weekly');
+  incus.ok(
+    'admin sql global',
+    `UPDATE backup_jobs SET covered_until = '${new Date(Date.now() - 8 * 86_400_000).toISOString()}' WHERE kind = 'drill'`,
+  );
+  await incus.daemon.stop();
+  await incus.daemon.launch();
+  await until(() => incus.ok('backup status -f csv -c tS').includes('drill,SUCCEEDED'), 20_000, 'the scheduled drill', SLOW_POLL_MS);
+});
+
+test('a prune removes what its dry run lists, and neither a protected set nor a part of one that stays', () => {
+  const [, monday] = incus.backups('r', 'db');
+  incus.ok('config set db backups.keep=1');
+  incus.ok(`backup protect r ${monday?.id}`);
+  expect(incus.refused(`backup delete r ${monday?.id}`)).toContain('is protected');
+  expect(incus.refused(`backup delete r ${monday?.volumes?.[0]?.backup}`)).toContain('is part of backup');
+  const [before, listed] = [incus.backups('r'), incus.ok('backup prune r --dry-run')];
+  incus.ok('backup prune r');
+  const left = incus.backups('r');
+  expect(left.map(({ id }) => id)).toEqual(before.map(({ id }) => id).filter((id) => !listed.includes(id.slice(0, 8))));
+  expect(left.map(({ name }) => name).sort()).toEqual(['data', 'data', 'db', 'db', 'first', 'logs', 'logs']);
+  incus.ok(`backup unprotect r ${monday?.id}`);
+  incus.ok(`backup delete r ${monday?.id}`);
+  incus.ok('backup verify r');
+});
+
+test('a verification names a backup that has disappeared, until a repair accepts that', () => {
+  const part = latest('db').volumes?.find(({ dependent }) => dependent)?.backup ?? '';
+  restic('forget', part);
+  writeFileSync(join(url, 'snapshots', 'e'.repeat(64)), '');
+  expect(incus.refused('backup verify r')).toContain(`default/default/data: 1 backup is missing from the repository: ${part.slice(0, 8)}`);
+  expect(incus.job('data')?.status).toBe('failed');
+  expect(incus.refused('backup restore r db again')).toContain('Its backup of this instant is gone');
+  incus.ok('backup verify r --repair');
+  incus.ok('backup verify r');
+  expect(existsSync(join(url, 'snapshots', 'e'.repeat(64)))).toBe(false);
+  expect(incus.ok('backup unlock r')).toBe('Locks removed: 0. Locks left: 0\n');
+});
+
+test('paths that are too long for restic are named, and fail neither the backup nor the restore', () => {
+  const deep = `cd "$0"; for n in $(seq 42); do mkdir ${'d'.repeat(99)}; cd -P ${'d'.repeat(99)}; for m in 20 50 80; do echo x >$(printf %0\${m}d 0); done; done`;
+  const root = inPool('containers/db/rootfs/root');
+  execFileSync('bash', ['-c', deep, root], { stdio: 'ignore' });
+  try {
+    expect(said('backup create r db')).toContain('their paths are too long: "/rootfs/root/ddd');
+    incus.ok('backup restore r db deep');
+    expect(readFileSync(inPool('containers/deep/rootfs/root/note'), 'utf8')).toBe('later\n');
+    incus.ok('delete deep');
+  } finally {
+    execFileSync('rm', ['-rf', join(root, 'd'.repeat(99))]);
+  }
+});
