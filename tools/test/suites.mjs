@@ -114,7 +114,7 @@ export const SUITES = [
   forRelease('acme', 'acme.', daemon('acme/'), drivers('acme/')),
   forRelease('applications', 'application-containers. compose. docker-inside. health-checks.', INSTANCES, CLIENTS, daemon('apply/')),
   forRelease('backups', 'all-servers-lost. backup- direct-backups. s3-server.', BACKUPS),
-  forRelease('buckets', 'buckets cephobject', daemon('buckets/'), STORAGE),
+  forRelease('buckets', 'buckets cephobject', daemon('buckets/ backup-repositories/'), STORAGE),
   forRelease('ceph', 'ceph-', STORAGE, CLUSTER),
   forRelease('clients', 'ansible. client-70.', CLIENTS),
   forRelease('cluster', 'cluster-runbooks. etcd- placement. rebalance.', CLUSTER, daemon('instances/placement/')),

@@ -28,7 +28,11 @@ export class BackupJobsController {
     const jobs = await this.store.read((view) => {
       const homes = caller.allProjects
         ? undefined
-        : { instance: caller.project, volume: effectiveProject(view, caller.project, 'storage.volumes') };
+        : {
+            instance: caller.project,
+            volume: effectiveProject(view, caller.project, 'storage.volumes'),
+            bucket: effectiveProject(view, caller.project, 'storage.buckets'),
+          };
       const isSeen = ({ subject }: JobPlan): boolean =>
         subject === undefined
           ? caller.allProjects && isAdministrator(caller)

@@ -39,9 +39,12 @@ import { RepositoryUpkeep } from './upkeep/repository-upkeep.js';
 import { RestoreOutlook } from './restore-outlook.js';
 import { ScratchInstances } from './restoring/scratch-instances.js';
 import { SetBackups } from './making/set-backups.js';
+import { BucketsModule } from '../buckets/buckets.module.js';
+import { BucketBackups } from './making/bucket-backups.js';
+import { BucketRestores } from './restoring/bucket-restores.js';
 
 @Module({
-  imports: [InstancesModule, OperationsModule],
+  imports: [BucketsModule, InstancesModule, OperationsModule],
   controllers: [BackupJobsController, BackupRepositoriesController, RecoveryController, RepositoryBackupsController],
   providers: [
     BackupCatalog,
@@ -52,6 +55,8 @@ import { SetBackups } from './making/set-backups.js';
     BackupRestores,
     BackupScheduler,
     BootChecks,
+    BucketBackups,
+    BucketRestores,
     DiskBackups,
     FileBackups,
     InPlaceRestores,

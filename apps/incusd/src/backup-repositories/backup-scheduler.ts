@@ -7,7 +7,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { ClockOf } from '../clock.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
-import { findSubject } from './core/subjects.js';
+import { findAnySubject } from './core/subjects.js';
 import { JobRunner } from './job-runner.js';
 import { JobClaims } from './jobs/job-claims.js';
 import { isDue, type Job, type JobPlan, keyOf, listJobPlans, openTimeMs, textOf } from './jobs/job-plans.js';
@@ -103,7 +103,7 @@ export class BackupScheduler {
   private current(plan: JobPlan & Job): (JobPlan & Job) | undefined {
     return this.store.readNow((view) => {
       const repository = findBackupRepository(view, plan.repositoryName);
-      const subject = plan.subject && findSubject(view, plan.subject);
+      const subject = plan.subject && findAnySubject(view, plan.subject);
       const isSame = (key: string): boolean => subject?.config[key] === plan.subject?.config[key];
       if (repository?.id !== plan.repository.id || !SCHEDULE_KEYS.every(isSame)) return undefined;
       const now = { ...plan, repository, subject };

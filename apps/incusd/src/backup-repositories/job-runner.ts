@@ -11,6 +11,7 @@ import type { Job } from './jobs/job-plans.js';
 const DESCRIPTIONS: Readonly<Record<Job['kind'], string>> = {
   instance: 'Backing up instance to repository',
   volume: 'Backing up custom volume to repository',
+  bucket: 'Backing up bucket to repository',
   drill: 'Running recovery drill',
   server: 'Backing up control plane to repository',
   prune: 'Pruning backup repository',

@@ -45,7 +45,7 @@ export class JobWork {
       progress: progressOf(operation),
       signal,
     };
-    if (kind === 'drill' && subject !== undefined) {
+    if (kind === 'drill' && subject?.kind === 'instance') {
       operation.updateMetadata({ backup: await this.trials.drill(subject, order, warningsOf(operation)) });
       return {};
     }

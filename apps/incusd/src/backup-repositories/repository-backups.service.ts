@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, invalid } from '@incus/base/fault.js';
+import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type {
   BackupDrillsPost,
@@ -12,6 +12,7 @@ import { getInstance } from '@incus/db/repositories/instances/instances.reposito
 import { effectiveProjectOf, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStorageVolume, membersOfVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { type Caller, link } from '../access/caller.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -19,7 +20,7 @@ import { StoreOf } from '../store.port.js';
 import { COLLECTION } from './backup-repositories.service.js';
 import { BackupCatalog, type FoundBackup } from './core/backup-catalog.js';
 import { demandBackupsOf, repositoryFor, requireGiven } from './core/backup-rights.js';
-import { instanceSubject, SERVER_NAME, type Subject, volumeSubject } from './core/subjects.js';
+import { bucketSubject, instanceSubject, SERVER_NAME, type AnySubject, volumeSubject } from './core/subjects.js';
 import { JobRunner } from './job-runner.js';
 import { planSet } from './making/set-plan.js';
 import { InPlaceRestores } from './restoring/in-place-restores.js';
@@ -43,13 +44,17 @@ export class RepositoryBackupsService {
 
   async list(caller: Caller, repository: string, wanted: BackupFilter): Promise<RepositoryBackup[]> {
     checkType(wanted.type);
-    const volumeProject = this.store.readNow((view) => volumesHome(view, caller.project));
+    const homes = this.store.readNow((view) => ({
+      instance: caller.project,
+      custom: homeOf(view, caller.project, 'custom'),
+      bucket: homeOf(view, caller.project, 'bucket'),
+    }));
     return (await this.catalog.list(caller, repository)).filter((backup) => {
       const { type } = backup;
-      const kind = type === 'custom' || type === 'server' ? type : 'instance';
+      const kind = type === 'container' || type === 'virtual-machine' ? 'instance' : type;
       const fits = (value: string, asked: string): boolean => asked === '' || asked === value;
       const isWanted = ({ project, name, pool }: Pick<RepositoryBackup, 'project' | 'name' | 'pool'>): boolean => {
-        const isOfProject = kind === 'server' ? wanted.type === kind : project === (kind === 'custom' ? volumeProject : caller.project);
+        const isOfProject = kind === 'server' ? wanted.type === kind : project === homes[kind];
         return (caller.allProjects || isOfProject) && fits(name, wanted.name) && fits(pool, wanted.pool);
       };
       return fits(kind, wanted.type) && (isWanted(backup) || (backup.owner ? isWanted(backup.owner) : false));
@@ -61,7 +66,8 @@ export class RepositoryBackupsService {
     checkType(post.type);
     const { repository, subject } = await this.store.read((view) => {
       const found = { repository: repositoryFor(view, caller, name), subject: this.subjectOf(view, caller, name, post, isTargeted) };
-      if (found.subject !== undefined) planSet(view, found.subject, { caller, repository: found.repository });
+      if (found.subject !== undefined && found.subject.kind !== 'bucket')
+        planSet(view, found.subject, { caller, repository: found.repository });
       return found;
     });
     return this.onMember(caller, subject, { path: [name, 'backups'], body: post }, () =>
@@ -91,7 +97,7 @@ export class RepositoryBackupsService {
   /** The member that has the instance or volume does the work. */
   private async onMember(
     caller: Caller,
-    subject: Subject | undefined,
+    subject: AnySubject | undefined,
     { path, body }: { readonly path: readonly string[]; readonly body: object },
     begin: () => Operation,
   ): Promise<OperationRecord> {
@@ -102,14 +108,21 @@ export class RepositoryBackupsService {
   }
 
   /** @returns Undefined for the control plane. */
-  private subjectOf(view: View, caller: Caller, repository: string, post: RepositoryBackupsPost, isTargeted: boolean): Subject | undefined {
+  private subjectOf(
+    view: View,
+    caller: Caller,
+    repository: string,
+    post: RepositoryBackupsPost,
+    isTargeted: boolean,
+  ): AnySubject | undefined {
     const { type, name, pool } = post;
     if (type === 'server') {
       demandBackupsOf(caller, SERVER_NAME);
       if (name !== '' || pool !== '') throw invalid('A backup of the control plane takes no name and no pool');
       return undefined;
     }
-    const project = type === 'custom' ? volumesHome(view, caller.project) : caller.project;
+    if (type === 'bucket') return this.bucketOf(view, caller, repository, post, isTargeted);
+    const project = type === 'custom' ? homeOf(view, caller.project, type) : caller.project;
     demandBackupsOf(caller, { type: type === 'custom' ? type : 'container', project, name, pool });
     if (name === '' || (pool === '') === (type === 'custom')) throw invalid('Name an instance, or a custom volume and its pool');
     requireGiven(view, project, repository);
@@ -120,14 +133,28 @@ export class RepositoryBackupsService {
       throw conflict('Storage volume found on more than one cluster member. Please target a specific member');
     return volumeSubject(view, getStorageVolume(view, { ...key, nodeId: isHere ? this.thisMember.id : undefined }));
   }
+
+  private bucketOf(view: View, caller: Caller, repository: string, { name, pool }: RepositoryBackupsPost, isTargeted: boolean): AnySubject {
+    const project = homeOf(view, caller.project, 'bucket');
+    demandBackupsOf(caller, { type: 'bucket', project, name, pool });
+    if (name === '' || pool === '') throw invalid('Name a bucket and its pool');
+    requireGiven(view, project, repository);
+    this.peers.gate.require('bucketBackups', 'back up a bucket');
+    const [{ id }, isHere] = [this.thisMember, isTargeted || caller.identity.kind === 'member'];
+    const [bucket, other] = listBuckets(view, { project, pool, name }).filter(({ nodeId }) => !isHere || (nodeId ?? id) === id);
+    if (bucket === undefined) throw notFound('Storage bucket not found');
+    if (other !== undefined) throw conflict('Storage bucket found on more than one cluster member. Please target a specific member');
+    return bucketSubject(bucket);
+  }
 }
 
 /** The backups of a project that is gone can still be listed. */
-function volumesHome(view: View, name: string): string {
+function homeOf(view: View, name: string, type: 'custom' | 'bucket'): string {
   const project = findProject(view, name);
-  return project === undefined ? name : effectiveProjectOf(project, 'storage.volumes');
+  return project === undefined ? name : effectiveProjectOf(project, type === 'custom' ? 'storage.volumes' : 'storage.buckets');
 }
 
 function checkType(type: string): void {
-  if (!['', 'instance', 'custom', 'server'].includes(type)) throw invalid(`Invalid type ${quote(type)}: use instance, custom or server`);
+  if (!['', 'instance', 'custom', 'bucket', 'server'].includes(type))
+    throw invalid(`Invalid type ${quote(type)}: use instance, custom, bucket or server`);
 }

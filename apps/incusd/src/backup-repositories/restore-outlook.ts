@@ -13,7 +13,7 @@ export type { ObjectOutlook, Outlook, RestorePoint } from './server/restore-poin
 
 const DEADLINE_MS = 20_000;
 
-/** To what time each instance and custom volume can be restored: a dry run of the recovery, with what the repositories have now. */
+/** To what time each instance, custom volume and bucket can be restored: a dry run of the recovery, with what the repositories have now. */
 @Injectable()
 export class RestoreOutlook {
   constructor(

@@ -39,6 +39,6 @@ import { BucketLocks } from './core/bucket-locks.js';
     BucketImportService,
     GatewayExportSweeper,
   ],
-  exports: [S3Listener],
+  exports: [S3Listener, BucketExportKind, BucketImportService],
 })
 export class BucketsModule {}

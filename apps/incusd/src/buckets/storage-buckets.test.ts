@@ -11,7 +11,6 @@ import { type Answer, DaemonSlice, freePort } from '../../../../test/fixtures/da
 import { archive } from '../../../../test/fixtures/images/hand-made-tar.js';
 import { S3Client } from '../../../../test/fixtures/s3-client.js';
 import { until } from '../../../../test/fixtures/until.js';
-import { lossNotices } from '../backup-repositories/server/lost-content.js';
 import { Log } from '../log.js';
 import { OpenBuckets, type Purpose } from './core/open-buckets.js';
 import { hostOf } from './s3/s3-listener.js';
@@ -383,12 +382,6 @@ describe('a backup', () => {
     const meta = { etag: 'e', size: 0, last_modified: '2026-01-02T03:04:05Z', user_meta: { a: 'x'.repeat(4000) } };
     writeFileSync(join(volumeOf('odd'), 'data/k.meta'), JSON.stringify(meta));
     expect(await slice.outcome(await slice.ask('POST', `${BUCKETS}/odd/backups`, {}))).toContain('"k" cannot be exported');
-  });
-
-  test('of the server names the buckets that it does not hold', async () => {
-    await create('unsaved');
-    const notices = slice.store.readNow((view) => lossNotices(view, [], {} as never));
-    expect(notices).toEqual(expect.arrayContaining(['Storage buckets are not backed up. These are lost:', '  default/pool/unsaved']));
   });
 
   test.each([

@@ -52,15 +52,18 @@ const isGated = (released: Release, entity: string, key: string): boolean =>
 
 const isOfRemoteDriver = (entity: string): boolean => STORAGE_DRIVERS.get(entity.replace(/^storage_(volume_)?/, ''))?.remote === true;
 
+const isBucketBackupKey = (entity: string, key: string): boolean => entity.startsWith('storage_bucket_') && key.startsWith('backups.');
+
 const isReleased = (released: Release, entity: string, key: string): boolean =>
   [released.documented, released.undocumented].some((keys) => keys[entity]?.includes(key));
 
 test.each(RELEASES)('every configuration key is either known to the release with schema $schema or gated', (released) => {
-  // These are gated as the features `ovnNicBus`, `storageBuckets` and `sharedStorage`.
+  // These are gated as the features `ovnNicBus`, `storageBuckets`, `bucketBackups` and `sharedStorage`.
   const keys = keysOfThisRelease().filter(
     ([entity, key]) =>
-      released.schema >= NEWER_FEATURES.sharedStorage ||
-      ((entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_') && !isOfRemoteDriver(entity)),
+      !isBucketBackupKey(entity, key) &&
+      (released.schema >= NEWER_FEATURES.sharedStorage ||
+        ((entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_') && !isOfRemoteDriver(entity))),
   );
   expect(keys).toContainEqual(['devices/disk', 'wwn']);
   expect(keys.filter(([entity, key]) => isReleased(released, entity, key) === isGated(released, entity, key))).toEqual([]);

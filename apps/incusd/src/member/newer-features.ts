@@ -204,6 +204,8 @@ export const NEWER_FEATURES = {
   browserLogins: 20,
   backupRepositories: 21,
   notifications: 24,
+  // The column `storage_bucket_id` of `backup_jobs`, and the keys `backups.*` of buckets.
+  bucketBackups: 24,
   // Release 0.2.0 prunes protected backups, misreads the jobs of drills, and ignores `in_place`.
   backupSets: 24,
   // Release 0.1.0 ignores the headers of these extensions. A stock client would save an empty file as its direct backup.

@@ -14,7 +14,7 @@ import { LOGGING_KEYS, SERVER_CONFIG_KEYS, type ServerConfigKey } from '@incus/a
 import { LOGGING_TEXTS, SERVER_CONFIG_TEXTS } from '@incus/api/server/server-config-texts.js';
 import { anything, type Check, isSize } from '@incus/api/values/value-checks.js';
 import { networkTypes } from '@incus/drivers/network/registry.js';
-import { CUSTOM_VOLUME_RULES, POOL_RULES, presets } from '@incus/drivers/storage/config/volume-config.js';
+import { BUCKET_RULES, CUSTOM_VOLUME_RULES, POOL_RULES, presets } from '@incus/drivers/storage/config/volume-config.js';
 import { POOL_TEXTS, VOLUME_TEXTS } from '@incus/drivers/storage/config/volume-texts.js';
 import type { StorageDriverDefinition } from '@incus/drivers/storage/driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
@@ -24,6 +24,7 @@ import { ZONE_CHECKS, ZONE_PEER_CHECKS, ZONE_TEXTS } from '../networks/zones/zon
 import { PROJECT_CONFIG_CHECKS } from '../projects/project-config.js';
 import { PROJECT_TEXTS } from '../projects/project-texts.js';
 import { isLiveKey } from '@incus/api/instances/live-keys.js';
+import { BACKUP_TEXTS, BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
 
 type Checks = Readonly<Record<string, Check>>;
 type Facts = Partial<MetadataConfigKey>;
@@ -224,6 +225,10 @@ function volume({ volumeKeys: { rules, texts } }: StorageDriverDefinition): Meta
 }
 
 function bucket(): MetadataConfig[string] {
-  const texts: KeyTexts = { size: ['Quota for the objects and unfinished uploads of the bucket.', 'no limit'], ...USER_KEYS };
-  return grouped(() => 'common', described({ size: isSize, ...USER_CHECKS }, texts));
+  const texts: KeyTexts = {
+    size: ['Quota for the objects and unfinished uploads of the bucket.', 'no limit'],
+    ...Object.fromEntries(BUCKET_BACKUP_KEYS.map((key) => [key, BACKUP_TEXTS[key]])),
+    ...USER_KEYS,
+  };
+  return grouped(() => 'common', described({ ...BUCKET_RULES, ...USER_CHECKS }, texts));
 }

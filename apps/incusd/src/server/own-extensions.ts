@@ -75,4 +75,6 @@ export const OWN: readonly string[] = [
   'x_notifications',
   // Backups hold the volumes of their instance and follow renames; drills, protected backups, restores in place, `expired` and `unlock`.
   'x_backup_sets',
+  // The type `bucket` of backups in repositories, and the keys `backups.*` of buckets.
+  'x_backup_buckets',
 ];

@@ -32,7 +32,7 @@ export interface RecoveryPlanPost {
 
 export interface RecoveryPlan extends RecoveryNotices {
   members: RecoveryMember[];
-  /** Volumes first, then instances in the order of their start. */
+  /** Volumes and buckets first, then instances in the order of their start. */
   steps: RecoveryStep[];
   /** The instances and volumes that have no backup. Version 0.2.0 only has them in `notices`. */
   lost?: string[];
@@ -53,7 +53,7 @@ export interface RecoveryMember {
 export interface RecoveryStep {
   /** 0: it is newer than the backup of the server, and its state is not reported. */
   id: number;
-  type: 'instance' | 'custom';
+  type: 'instance' | 'custom' | 'bucket';
   project: string;
   /** Empty: as in the backup. */
   pool: string;

@@ -34,11 +34,11 @@ export interface BackupRepository {
 }
 
 /** `server` is the control plane: the database, the certificates and the settings of the members. */
-export type BackupSubjectType = 'container' | 'virtual-machine' | 'custom' | 'server';
+export type BackupSubjectType = 'container' | 'virtual-machine' | 'custom' | 'bucket' | 'server';
 
 /**
  * `GET /1.0/x-backup-repositories/{name}/backups` lists these, oldest first, with or without `recursion`. It takes `project` or
- * `all-projects=true`, and narrows by `name`, `pool` and `type` (`instance`, `custom` or `server`).
+ * `all-projects=true`, and narrows by `name`, `pool` and `type` (`instance`, `custom`, `bucket` or `server`).
  */
 export interface RepositoryBackup {
   /** The ID of restic's snapshot. Routes accept its first 8 or more digits. An operation may tell only those. */
@@ -92,10 +92,10 @@ export interface RepositoryBackupPatch {
 
 /** `POST /1.0/x-backup-repositories/{name}/backups`. An operation, with {@link BackupProgress}, and at the end `backup`: the new backup. */
 export interface RepositoryBackupsPost {
-  /** `instance` (also when empty), `custom` or `server`. */
+  /** `instance` (also when empty), `custom`, `server`, or `bucket` with the extension `x_backup_buckets`. */
   type: string;
   name: string;
-  /** Of a custom volume. */
+  /** Of a custom volume or a bucket. */
   pool: string;
   /** Reads everything, not only what has changed. */
   full: boolean;

@@ -20,6 +20,9 @@ export const BACKUP_RULES = {
   'backups.schedule': isBackupSchedule,
 } as const satisfies Readonly<Record<string, Check>>;
 
+/** Those that buckets have: nothing is frozen for their backups. */
+export const BUCKET_BACKUP_KEYS = ['backups.keep', 'backups.repository', 'backups.schedule'] as const;
+
 export const BACKUP_TEXTS = {
   'backups.keep': ['Backups that stay in `backups.repository`, such as `7d,4w,12m`: the last of 7 days, 4 weeks and 12 months.', 'all'],
   'backups.quiesce': [

@@ -13,11 +13,15 @@ export const migration: Migration = {
     UNIQUE (instance_id, node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE,
     FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE);
   CREATE TABLE backup_series (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, instance_id INTEGER, storage_volume_id INTEGER,
+    storage_bucket_id INTEGER REFERENCES storage_buckets (id) ON DELETE CASCADE,
     name TEXT NOT NULL, restored_from TEXT NOT NULL, omission TEXT NOT NULL, UNIQUE (name),
     FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE,
     FOREIGN KEY (storage_volume_id) REFERENCES storage_volumes (id) ON DELETE CASCADE);
   CREATE INDEX backup_series_instance_id_idx ON backup_series (instance_id);
   CREATE INDEX backup_series_storage_volume_id_idx ON backup_series (storage_volume_id);
+  CREATE INDEX backup_series_storage_bucket_id_idx ON backup_series (storage_bucket_id);
+  ALTER TABLE backup_jobs ADD COLUMN storage_bucket_id INTEGER REFERENCES storage_buckets (id) ON DELETE CASCADE;
+  CREATE INDEX backup_jobs_storage_bucket_id_idx ON backup_jobs (storage_bucket_id);
   CREATE TABLE backup_records (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, repository_id INTEGER NOT NULL, backup TEXT NOT NULL,
     subject TEXT NOT NULL, created_at DATETIME NOT NULL, FOREIGN KEY (repository_id) REFERENCES backup_repositories (id) ON DELETE CASCADE);
   CREATE INDEX backup_records_repository_id_idx ON backup_records (repository_id, backup);

@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { Readable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { SecretRemover } from '@incus/base/secret-remover.js';
@@ -44,6 +44,8 @@ export interface RepositoryAccess {
 
 export interface ResticRun {
   readonly signal: AbortSignal;
+  /** Writes standard input in each attempt. When it fails, restic is stopped. @param ended Aborts when restic has ended. */
+  readonly input?: (stdin: Writable, folder: string, ended: AbortSignal) => Promise<void>;
   /** Reads standard output to its end. When it fails, restic is stopped. Default: the output is dropped. */
   readonly output?: (stdout: Readable) => Promise<void>;
   /** Gets each line of standard error. @throws to stop restic */
@@ -144,7 +146,6 @@ export class Restic {
       ...options.env,
     };
     const program = await start(argv, { env, cwd: folder });
-    program.stdin.end();
     let stopped: { readonly reason: unknown } | undefined;
     let killer: NodeJS.Timeout | undefined;
     const stop = (reason: unknown): void => {
@@ -173,7 +174,12 @@ export class Restic {
     });
     try {
       const read = (options.output?.(program.stdout) ?? Promise.resolve()).catch(stop).finally(() => program.stdout.resume());
-      const [exitCode] = await Promise.all([program.exited, read]);
+      const ended = new AbortController();
+      const written = (options.input?.(program.stdin, folder, ended.signal) ?? Promise.resolve())
+        // If restic has gone first, its own complaint says why.
+        .catch((error: unknown) => void (ended.signal.aborted || program.stdin.errored !== null || stop(error)))
+        .finally(() => program.stdin.end());
+      const [exitCode] = await Promise.all([program.exited.finally(() => ended.abort()), read, written]);
       if (stopped !== undefined) throw stopped.reason;
       if (exitCode === 0) return;
       const sshLog = (await ifPresent(readFile(join(folder, SSH_LOG), 'utf8'))) ?? '';

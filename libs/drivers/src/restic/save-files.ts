@@ -48,8 +48,12 @@ export class IncompleteSnapshot extends Fault {
 
 const ZFS_MAGIC = 0x2fc12fc1;
 
-const StatusSchema = z.object({ message_type: z.literal('status'), bytes_done: z.number().default(0), total_bytes: z.number().default(0) });
-const SavedSchema = SummarySchema.extend({ message_type: z.literal('summary'), snapshot_id: z.string().min(8) });
+export const StatusSchema = z.object({
+  message_type: z.literal('status'),
+  bytes_done: z.number().default(0),
+  total_bytes: z.number().default(0),
+});
+export const SavedSchema = SummarySchema.extend({ message_type: z.literal('summary'), snapshot_id: z.string().min(8) });
 
 /** Stores a directory as one snapshot. @throws Fault, also when a file cannot be read; {@link IncompleteSnapshot} */
 export async function saveFiles(restic: Restic, order: FilesOrder): Promise<SavedSnapshot> {

@@ -43,7 +43,9 @@ export function BackupList({ actions, ...source }: BackupListProps): ReactNode {
   const entriesOf = (backup: RepositoryBackup) => {
     const props = { repository, backup };
     const mayRestore =
-      backup.type !== 'server' && may('project', backup.type === 'custom' ? 'can_create_storage_volumes' : 'can_create_instances');
+      backup.type !== 'server' &&
+      backup.type !== 'bucket' &&
+      may('project', backup.type === 'custom' ? 'can_create_storage_volumes' : 'can_create_instances');
     const hasFiles = backup.type === 'container' || backup.type === 'custom';
     return [
       mayRestore && { label: 'Restore', icon: ArchiveRestore, onAction: () => openDialog(<RestoreBackup {...props} />) },

@@ -33,14 +33,18 @@ export const TYPE_NAMES: Readonly<Record<Subject['type'], string>> = {
   container: 'Container',
   'virtual-machine': 'VM',
   custom: 'Volume',
+  bucket: 'Bucket',
   server: 'Control plane',
   prune: 'Prune',
   verify: 'Verification',
   drill: 'Recovery drill',
 };
 
-export const nameOf = ({ type, name, pool }: Subject): string => (type === 'custom' ? `${pool}/${name}` : name || TYPE_NAMES[type]);
+export const nameOf = ({ type, name, pool }: Subject): string =>
+  type === 'custom' || type === 'bucket' ? `${pool}/${name}` : name || TYPE_NAMES[type];
 
 /** How the commands of `incus backup` name it. */
 export const subjectWord = (subject: Subject): Word =>
-  subject.type === 'custom' ? flag('volume', nameOf(subject)) : subject.name || '--server';
+  subject.type === 'custom' || subject.type === 'bucket'
+    ? flag(subject.type === 'custom' ? 'volume' : 'bucket', nameOf(subject))
+    : subject.name || '--server';

@@ -28,6 +28,7 @@ export function JobStatus({ job: { status, error } }: { readonly job: BackupJob 
 
 function pageOf({ type, project, pool, name, location, repository }: BackupJob): string {
   if (name === '') return `${repositoryPage(repository)}/settings`;
+  if (type === 'bucket') return repositoryPage(repository);
   if (type !== 'custom') return appendQuery(path`/instances/${name}/backups`, { project });
   return appendQuery(path`/storage/${pool}/volumes/${name}/backups`, {
     project,

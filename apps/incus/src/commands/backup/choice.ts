@@ -6,7 +6,7 @@ import { localDate } from '../../output/dates.js';
 import { quoted } from '../../output/go-text.js';
 import type { Located } from '../objects/kind.js';
 import type { Subject } from './subject.js';
-import { shortId, subjectText } from './subject.js';
+import { isInPool, shortId, subjectText } from './subject.js';
 
 export const CHOICE_FLAGS = {
   at: textFlag('Use the latest backup at or before this time'),
@@ -52,9 +52,9 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
   const own = candidates(backups, subject, repository.client.project || 'default');
   // Each member can have a volume of its own with this name.
   const members = [...new Set(new Map(own.map(({ series, location }) => [series, location])).values())];
-  if (subject.type === 'custom' && members.length > 1)
+  if (isInPool(subject.type) && members.length > 1)
     throw new Error(
-      `Members ${members.map(quoted).join(' and ')} have backed up different volumes of this name. Choose one with --id from "incus backup list"`,
+      `Members ${members.map(quoted).join(' and ')} have backed up different ${subject.type === 'custom' ? 'volumes' : 'buckets'} of this name. Choose one with --id from "incus backup list"`,
     );
   if (subject.type === 'server' && areInterleaved(own, ({ series }) => series))
     throw new Error('Several servers or clusters back up to this repository. Choose a backup with --id from "incus backup list --server"');
@@ -75,9 +75,7 @@ export const isComplete = ({ volumes = [] }: RepositoryBackup): boolean => volum
 /** Those of the object that has the name now. Only if it has none, those of earlier ones, and last those of other servers. */
 function candidates(backups: readonly RepositoryBackup[], { type, name, pool }: Subject, project: string): readonly RepositoryBackup[] {
   if (type === 'server') return backups;
-  const present = backups.filter(
-    ({ owner }) => owner?.name === name && (type === 'custom' ? owner.pool === pool : owner.project === project),
-  );
+  const present = backups.filter(({ owner }) => owner?.name === name && (isInPool(type) ? owner.pool === pool : owner.project === project));
   return [present, backups.filter(({ foreign }) => foreign !== true)].find((some) => some.length > 0) ?? backups;
 }
 

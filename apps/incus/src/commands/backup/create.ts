@@ -6,28 +6,31 @@ import { Progress } from '../../output/progress.js';
 import { binarySize } from '../../output/sizes.js';
 import { printLine } from '../../output/stdio.js';
 import { locate } from '../objects/kind.js';
-import { REPOSITORY } from './repository-kind.js';
-import { shortId, subjectOf, subjectText, volumeFlag } from './subject.js';
+import { BUCKETS_EXTENSION, REPOSITORY } from './repository-kind.js';
+import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag, isInPool } from './subject.js';
 
 export const create = command({
   name: 'create',
   usage: `${REPOSITORY.usage} [<instance>]`,
-  short: 'Back up an instance, a custom volume or the server',
+  short: 'Back up an instance, a custom volume, a bucket or the server',
   example: `incus backup create offsite web
 incus backup create offsite --volume default/data
+incus backup create offsite --bucket default/photos
 incus backup create offsite --server`,
   arity: [1, 2],
   flags: {
     volume: volumeFlag,
+    bucket: bucketFlag,
     server: boolFlag('Back up the database, the certificates and the settings of the members'),
     full: boolFlag('Read all data, not only what has changed'),
-    target: textFlag('Cluster member that has the volume'),
+    target: textFlag('Cluster member that has the volume or bucket'),
   },
   async run({ cli, args, flags }) {
     const subject = subjectOf(args[1], flags);
-    if (subject === undefined) throw new Error('Name an instance, or use --volume or --server');
-    if (flags.target !== '' && subject.type !== 'custom') throw new Error('--target can only be used with --volume');
+    if (subject === undefined) throw new Error('Name an instance, or use --volume, --bucket or --server');
+    if (flags.target !== '' && !isInPool(subject.type)) throw new Error('--target can only be used with --volume or --bucket');
     const { client, url } = await locate(REPOSITORY, cli, args, flags.target);
+    if (subject.type === 'bucket') await client.requireExtension(BUCKETS_EXTENSION);
     const body: RepositoryBackupsPost = { ...subject, full: flags.full };
     const done = await runOperation(client, Progress.timed(cli.quiet, 'Backing up'), { method: 'POST', url: `${url}/backups`, body });
     if (cli.quiet) return;

@@ -9,7 +9,7 @@ import { binarySize } from '../../output/sizes.js';
 import { locate } from '../objects/kind.js';
 import { isComplete, listBackups } from './choice.js';
 import { REPOSITORY } from './repository-kind.js';
-import { nameText, shortId, subjectOf, volumeFlag } from './subject.js';
+import { nameText, shortId, subjectOf, volumeFlag, bucketFlag } from './subject.js';
 
 const DEFAULT_COLUMNS = 'intTsa';
 export const COLUMNS: Readonly<Record<string, Column<RepositoryBackup>>> = {
@@ -68,6 +68,7 @@ Columns (-c):
   arity: [1, 2],
   flags: {
     volume: volumeFlag,
+    bucket: bucketFlag,
     server: boolFlag('List the backups of the server itself'),
     'all-projects': boolFlag('List the backups of all projects'),
     columns: columnsFlag(DEFAULT_COLUMNS),

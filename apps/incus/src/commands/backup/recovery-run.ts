@@ -16,7 +16,7 @@ import { ApiError, OperationError } from '@incus/client/api-error.js';
 export const RECOVERY_URL = '/1.0/x-backup-recovery';
 
 const labelOf = ({ type, project, pool, name }: RecoveryStep): string =>
-  type === 'custom' ? `volume ${project}/${pool}/${name}` : `instance ${project}/${name}`;
+  type === 'instance' ? `instance ${project}/${name}` : `${type === 'custom' ? 'volume' : type} ${project}/${pool}/${name}`;
 const volumeUrl = ({ pool, name }: Pick<RecoveryStep, 'pool' | 'name'>): string => path`/1.0/storage-pools/${pool}/volumes/custom/${name}`;
 
 /** Carries out a plan through the usual routes, so that every check applies. A failure is printed, and the other steps continue. */
@@ -33,7 +33,7 @@ export class RecoveryRun {
     for (const member of members)
       await this.attempt(`settings of ${member.name === '' ? 'the server' : quoted(member.name)}`, () => this.configure(member));
     const restored = new Set<RecoveryStep>();
-    for (const type of ['custom', 'instance']) {
+    for (const type of ['custom', 'bucket', 'instance']) {
       const due = steps.filter((step) => step.type === type);
       const targets = [...new Set(due.map((step) => step.target))];
       // One at a time on each member.
@@ -82,7 +82,7 @@ export class RecoveryRun {
       this.say(`Restored ${labelOf(step)}${target === '' ? '' : ` on ${target}`} as of ${localDate(backup.created_at)}`);
     }
     if (settings !== null)
-      await applySettings(step.type === 'custom' ? client.useTarget(target) : client, step, settings).catch(async (cause: unknown) => {
+      await applySettings(step.type === 'instance' ? client : client.useTarget(target), step, settings).catch(async (cause: unknown) => {
         // A refusal would be the same in every run.
         if (!(cause instanceof OperationError || (cause instanceof ApiError && cause.status === 400))) throw cause;
         await this.report(step.id, 'restored');
@@ -126,10 +126,13 @@ export class RecoveryRun {
 
 /** The volatile keys stay: they describe the restored data. */
 async function applySettings(client: IncusClient, step: RecoveryStep, settings: RecoveredSettings): Promise<void> {
-  const url = step.type === 'custom' ? volumeUrl(step) : path`/1.0/instances/${step.name}`;
+  const { type, pool, name } = step;
+  const url = { custom: volumeUrl(step), bucket: path`/1.0/storage-pools/${pool}/buckets/${name}`, instance: path`/1.0/instances/${name}` }[
+    type
+  ];
   const { value } = await client.get<RecoveredSettings>(url);
   const volatile = Object.fromEntries(Object.entries(value.config).filter(([key]) => key.startsWith('volatile.')));
   const body = { ...value, ...settings, config: { ...settings.config, ...volatile } };
-  if (step.type === 'custom') await client.put(url, body);
+  if (type !== 'instance') await client.put(url, body);
   else await (await client.operation('PUT', url, body)).wait();
 }

@@ -4,6 +4,7 @@ import type { Configured, ObjectKind } from '../objects/kind.js';
 
 export const EXTENSION = 'x_backup_repositories';
 export const SETS_EXTENSION = 'x_backup_sets';
+export const BUCKETS_EXTENSION = 'x_backup_buckets';
 export const REPOSITORIES_URL = '/1.0/x-backup-repositories';
 
 /** Variables of restic's back ends are in upper case; no configuration key is. */

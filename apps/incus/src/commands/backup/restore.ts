@@ -9,15 +9,15 @@ import { printLine } from '../../output/stdio.js';
 import { locate } from '../objects/kind.js';
 import { checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.js';
 import { REPOSITORY, SETS_EXTENSION } from './repository-kind.js';
-import { shortId, subjectOf, subjectText, volumeFlag } from './subject.js';
+import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag } from './subject.js';
 import { parseDeviceOverrides, parseKeyValues } from '../../input/key-values.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 
 export const restore = command({
   name: 'restore',
   usage: `${REPOSITORY.usage} [<name>] [<new name>]`,
-  short: 'Restore an instance or a custom volume from a backup',
-  long: `Restore an instance or a custom volume from a backup
+  short: 'Restore an instance, a custom volume or a bucket from a backup',
+  long: `Restore an instance, a custom volume or a bucket from a backup
 
 It is created, with the volumes that the backup holds. With --in-place, the stopped instance or the unused volume
 loses its present data, and gets that of the backup.
@@ -36,10 +36,14 @@ incus backup restore offsite web -d eth0,ipv4.address=10.0.0.9
     Restore web with a different address
 
 incus backup restore offsite --volume default/data data-again
-    Restore a custom volume under a new name`,
+    Restore a custom volume under a new name
+
+incus backup restore offsite --bucket default/photos
+    Restore a deleted bucket with its keys`,
   flags: {
     ...CHOICE_FLAGS,
     volume: volumeFlag,
+    bucket: bucketFlag,
     'in-place': boolFlag('Replace the data of the existing instance or volume'),
     storage: textFlag('Storage pool to restore to', { short: 's' }),
     config: listFlag('Config key/value to apply to the restored instance', 'c'),
@@ -49,10 +53,10 @@ incus backup restore offsite --volume default/data data-again
   },
   check: checkChoice,
   async run({ cli, args, flags, wrongCount }) {
-    const isVolume = flags.volume !== '';
-    if (isVolume ? wrongCount(1, 2) : wrongCount(2, 3)) return;
-    const subject = subjectOf(isVolume ? undefined : args[1], flags)!;
-    const name = args[isVolume ? 1 : 2] ?? '';
+    const isNamedByFlag = flags.volume + flags.bucket !== '';
+    if (isNamedByFlag ? wrongCount(1, 2) : wrongCount(2, 3)) return;
+    const subject = subjectOf(isNamedByFlag ? undefined : args[1], flags)!;
+    const name = args[isNamedByFlag ? 1 : 2] ?? '';
     if (flags['in-place'] && name + flags.storage + flags.target + flags['target-project'] !== '')
       throw new Error('--in-place takes no new name, --storage, --target or --target-project');
     const repository = await locate(REPOSITORY, cli, args);

@@ -16,7 +16,10 @@ export const PROTECTION_TAG = 'incus-protection';
 /** Followed by the version of the layout: the files in a snapshot, and its other tags. */
 const FORMAT_TAG = 'incus-format=';
 
-const TYPES: readonly BackupSubjectType[] = ['container', 'virtual-machine', 'custom', 'server'];
+/** The only file in the snapshot of a bucket: an export without compression. */
+export const BUCKET_FILE = 'bucket.tar';
+
+const TYPES: readonly BackupSubjectType[] = ['container', 'virtual-machine', 'custom', 'bucket', 'server'];
 
 const VolumeSchema = z.object({ device: z.string(), pool: z.string(), name: z.string(), series: z.string(), dependent: z.boolean() });
 

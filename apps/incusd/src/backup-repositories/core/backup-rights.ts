@@ -15,8 +15,13 @@ export const isAdministrator = (caller: Caller): boolean => may(caller, 'can_edi
 
 export function objectOf({ type, project, pool, name }: SubjectName): ObjectRef {
   if (type === 'server') return SERVER;
+  if (type === 'bucket') return { type: 'storage_bucket', project, name: `${pool}/${name}` };
   return type === 'custom' ? { type: 'storage_volume', project, name: `${pool}/custom/${name}` } : { type: 'instance', project, name };
 }
+
+/** Buckets have no entitlement for backups, and theirs hold the secret keys. */
+const entitlementFor = ({ type }: Pick<SubjectName, 'type'>) =>
+  type === 'server' || type === 'bucket' ? 'can_edit' : 'can_manage_backups';
 
 /** The name that the project of a backup has now. Undefined: it is gone, or is that of a different cluster. */
 export function presentProjectOf(
@@ -44,15 +49,14 @@ export function mayUseBackup(
   const isAdmin = isAdministrator(caller);
   if (backup.type === 'server') return isAdmin;
   const mayManage = (object: ObjectRef, project: string): boolean =>
-    (isAdmin || given.has(project)) && may(caller, 'can_manage_backups', object);
+    (isAdmin || given.has(project)) && may(caller, entitlementFor(backup), object);
   const { owner, project } = backup;
   if (owner && mayManage(objectOf({ ...backup, ...owner }), owner.project)) return true;
   return (isAdmin || hasProject) && [objectOf(backup), { ...objectOf(backup), name: '' }].every((object) => mayManage(object, project));
 }
 
 /** @throws Fault `forbidden` */
-export const demandBackupsOf = (caller: Caller, subject: SubjectName): void =>
-  demand(caller, subject.type === 'server' ? 'can_edit' : 'can_manage_backups', objectOf(subject));
+export const demandBackupsOf = (caller: Caller, subject: SubjectName): void => demand(caller, entitlementFor(subject), objectOf(subject));
 
 /** Whether a project may use the repository. One that does not exist may not. */
 export function isGiven(view: View, project: string, repository: string): boolean {

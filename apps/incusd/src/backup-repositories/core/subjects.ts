@@ -9,6 +9,8 @@ import { link } from '../../access/caller.js';
 import { rootDisk } from '../../instances/core/device-selectors.js';
 import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
 import { dependentsOf, ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { type BucketRecord, listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import { BUCKET_CREATED_AT } from '@incus/db/repositories/backups/backup-series.repository.js';
 
 /** How a backup names what it holds. */
 export interface SubjectName {
@@ -31,6 +33,13 @@ interface Common extends SubjectName {
 export type Subject = Common &
   ({ readonly kind: 'instance'; readonly instance: InstanceRecord } | { readonly kind: 'volume'; readonly volume: StorageVolumeRecord });
 
+/** It is never in a set, and its backups are streams. */
+export type BucketSubject = Common & { readonly kind: 'bucket' };
+export type AnySubject = Subject | BucketSubject;
+
+/** Whether the name of such an object includes its pool. */
+export const isInPool = (type: string): boolean => type === 'custom' || type === 'bucket';
+
 export const SERVER_NAME: SubjectName = { type: 'server', project: '', name: '', pool: '' };
 
 export function instanceSubject(instance: InstanceRecord): Subject {
@@ -51,6 +60,15 @@ export function volumeSubject(view: View, volume: StorageVolumeRecord): Subject 
   return { kind: 'volume', volume, id, type: 'custom', project, name, pool, config, createdAt, nodeId };
 }
 
+export const bucketSubject = ({ id, project, pool, name, config, nodeId }: BucketRecord): BucketSubject => ({
+  ...{ kind: 'bucket', type: 'bucket', id, project, pool, name, config },
+  ...{ createdAt: BUCKET_CREATED_AT, nodeId: nodeId ?? undefined },
+});
+
+/** As it is now. */
+export const findAnySubject = (view: View, { kind, id }: Pick<AnySubject, 'kind' | 'id'>): AnySubject | undefined =>
+  kind === 'bucket' ? listBuckets(view, { id }).map(bucketSubject)[0] : findSubject(view, { kind, id });
+
 /** As it is now. */
 export function findSubject(view: View, { kind, id }: Pick<Subject, 'kind' | 'id'>): Subject | undefined {
   const instance = kind === 'instance' ? findInstanceById(view, id) : undefined;
@@ -59,30 +77,33 @@ export function findSubject(view: View, { kind, id }: Pick<Subject, 'kind' | 'id
 }
 
 /** All that have a job, or may have keys for backups. */
-export function listSubjects(view: View): Subject[] {
-  const { instances, volumes } = backedUpIds(view);
+export function listSubjects(view: View): AnySubject[] {
+  const { instances, volumes, buckets } = backedUpIds(view);
   const records = instances.flatMap((id) => findInstanceById(view, id) ?? []);
   const dependents = records.flatMap((instance) => dependentsOf(view, instance).map(({ volume }) => volume.id));
   return [
     ...records.map(instanceSubject),
     ...[...new Set([...volumes, ...dependents])].flatMap((id) => findSubject(view, { kind: 'volume', id }) ?? []),
+    ...buckets.flatMap((id) => findAnySubject(view, { kind: 'bucket', id }) ?? []),
   ];
 }
 
 export const hasDisk = (subject: Subject): boolean =>
   subject.kind === 'instance' ? subject.type === 'virtual-machine' : subject.volume.contentType !== 'filesystem';
 
-/** For people: `default/web`, or `default/fast/data` for a volume. */
+/** For people: `default/web`, or `default/fast/data` for a volume or a bucket. */
 export const shownName = ({ type, project, pool, name }: SubjectName): string =>
-  type === 'server' ? 'server' : [project, ...(type === 'custom' ? [pool] : []), name].join('/');
+  type === 'server' ? 'server' : [project, ...(isInPool(type) ? [pool] : []), name].join('/');
 
-export const urlOf = ({ kind, project, pool, name }: Subject): string =>
-  kind === 'instance' ? link(project, 'instances', name) : link(project, 'storage-pools', pool, 'volumes', 'custom', name);
+export function urlOf({ kind, project, pool, name }: Pick<AnySubject, 'kind' | 'project' | 'pool' | 'name'>): string {
+  if (kind === 'instance') return link(project, 'instances', name);
+  return link(project, 'storage-pools', pool, ...(kind === 'bucket' ? ['buckets'] : ['volumes', 'custom']), name);
+}
 
 /** The name of a scratch instance of a drill, or of one of its volumes. */
 export const isScratch = ({ name }: Pick<SubjectName, 'name'>): boolean => /^trial-[0-9a-f]{16}(-\d+)?$/.test(name);
 
 /** For an operation. */
-export const resourcesOf = (subject: Subject): Record<string, string[]> => ({
-  [subject.kind === 'instance' ? 'instances' : 'storage_volumes']: [urlOf(subject)],
+export const resourcesOf = (subject: Parameters<typeof urlOf>[0]): Record<string, string[]> => ({
+  [{ instance: 'instances', volume: 'storage_volumes', bucket: 'storage_buckets' }[subject.kind]]: [urlOf(subject)],
 });

@@ -14,7 +14,7 @@ import type { View } from '@incus/db/store/store.js';
 import { pastMs } from '@incus/base/clock.js';
 import { isTimed, lastScheduledMs, nextScheduledMs } from '../../storage/snapshots/snapshot-schedule.js';
 import { isGiven } from '../core/backup-rights.js';
-import { listSubjects, shownName, type Subject } from '../core/subjects.js';
+import { listSubjects, shownName, type AnySubject } from '../core/subjects.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 
 const HOUR_MS = 3600_000;
@@ -24,8 +24,8 @@ export const RETRY_MS = 600_000;
 export interface Job {
   readonly kind: BackupJobKind;
   readonly repository: BackupRepositoryRecord;
-  /** Of the kinds `instance`, `volume` and `drill`. */
-  readonly subject: Subject | undefined;
+  /** Of the kinds `instance`, `volume`, `bucket` and `drill`. */
+  readonly subject: AnySubject | undefined;
 }
 
 export interface JobPlan extends Omit<Job, 'repository'> {
@@ -67,7 +67,7 @@ export function listJobPlans(view: View): JobPlan[] {
     const state = states.get(textOf(keyOf(job)));
     return schedule === '' && state === undefined ? [] : [{ ...job, repositoryName: job.repository.name, schedule, state, problem: '' }];
   };
-  const ofKind = (subject: Subject, kind: BackupJobKind, key: string): JobPlan[] => {
+  const ofKind = (subject: AnySubject, kind: BackupJobKind, key: string): JobPlan[] => {
     const [wanted, schedule] = [subject.config['backups.repository'] ?? '', timed(subject.config[key])];
     const problem = schedule === '' ? '' : problemOf(view, subject, key, repositories);
     const runnable = repositories.filter(({ name }) => problem === '' || name !== wanted);
@@ -76,8 +76,9 @@ export function listJobPlans(view: View): JobPlan[] {
       ...runnable.flatMap((repository) => planOf({ kind, subject, repository }, repository.name === wanted ? schedule : '')),
     ];
   };
-  const ofSubject = (subject: Subject): JobPlan[] => {
+  const ofSubject = (subject: AnySubject): JobPlan[] => {
     const plans = ofKind(subject, subject.kind, 'backups.schedule');
+    if (subject.kind === 'bucket') return plans;
     if (subject.kind === 'instance') return [...plans, ...ofKind(subject, 'drill', 'backups.drill.schedule')];
     const owner = subject.volume.config['backups.schedule'] ? undefined : ownerOfDependent(view, subject.volume);
     const isCovered = owner?.expandedConfig['backups.repository'] === subject.config['backups.repository'];
@@ -95,7 +96,7 @@ export function listJobPlans(view: View): JobPlan[] {
   return [...listSubjects(view).flatMap(ofSubject), ...repositories.flatMap(ofRepository)];
 }
 
-function problemOf(view: View, { project, config }: Subject, key: string, repositories: readonly BackupRepositoryRecord[]): string {
+function problemOf(view: View, { project, config }: AnySubject, key: string, repositories: readonly BackupRepositoryRecord[]): string {
   const wanted = config['backups.repository'] ?? '';
   if (wanted === '') return `${key} is set, but backups.repository is not`;
   if (!isGiven(view, project, wanted)) return repositoryRefusal(wanted);
@@ -105,7 +106,7 @@ function problemOf(view: View, { project, config }: Subject, key: string, reposi
 /** Spreads `@daily` and the other aliases over their period. */
 const seedOf = ({ kind, subject, repository, followsId }: JobPlan): number =>
   followsId === undefined
-    ? (subject?.id ?? repository?.id ?? 0) * 5 + { instance: 0, volume: 1, server: 2, prune: 3, verify: 4, drill: 2 }[kind]
+    ? (subject?.id ?? repository?.id ?? 0) * 5 + { instance: 0, volume: 1, bucket: 1, server: 2, prune: 3, verify: 4, drill: 2 }[kind]
     : followsId * 5;
 
 /** The latest scheduled time, at least `lateMs` ago, that no run has covered. A run in the future has covered nothing. */

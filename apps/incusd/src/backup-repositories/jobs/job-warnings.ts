@@ -31,11 +31,12 @@ export class JobWarnings {
       const error = plan.problem || (plan.state?.error ?? '');
       if (error === '' && statusOf(plan, nowMs) !== 'overdue') continue;
       const { subject } = plan;
-      const type = subject === undefined ? 'node' : subject.kind === 'instance' ? 'instance' : 'storageVolume';
-      const entity = { type, id: subject?.id ?? this.thisMember.id } as const;
+      const type = subject?.kind === 'instance' ? 'instance' : subject?.kind === 'volume' ? 'storageVolume' : 'node';
+      const owner = type === 'node' ? undefined : subject;
+      const entity = { type, id: owner?.id ?? this.thisMember.id } as const;
       const key = `${type}/${entity.id}`;
       const line = `The ${shownJob(plan)} (repository "${plan.repositoryName}") ${error === '' ? 'is overdue' : `failed: ${error}`}`;
-      troubles.set(key, { entity, project: subject?.project ?? '', message: [troubles.get(key)?.message ?? [], line].flat().join('\n') });
+      troubles.set(key, { entity, project: owner?.project ?? '', message: [troubles.get(key)?.message ?? [], line].flat().join('\n') });
     }
     for (const [key, { entity, project, message }] of troubles) {
       if (this.reported.get(key)?.message === message) continue;

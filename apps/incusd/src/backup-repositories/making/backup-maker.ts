@@ -15,7 +15,7 @@ import { StoreOf } from '../../store.port.js';
 import { backupOf, labelsOf } from '../core/backup-labels.js';
 import { isComplete, listContents } from '../core/repository-contents.js';
 import { holdersOf } from '../core/series.js';
-import { findSubject, SERVER_NAME, shownName, type Subject } from '../core/subjects.js';
+import { findSubject, SERVER_NAME, shownName, type Subject, type AnySubject } from '../core/subjects.js';
 import type { BackupOrder, WorkOrder } from '../core/work-order.js';
 import { ServerBackups } from '../server/server-backups.js';
 import { seriesFor } from './series-names.js';
@@ -27,6 +27,8 @@ import { invariant } from '@incus/base/invariant.js';
 import { ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { insertBackupRecord } from '@incus/db/repositories/backups/backup-records.repository.js';
 import { listSeriesHolders, noteBackupOfSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { pastMs } from '@incus/base/clock.js';
+import { BucketBackups } from './bucket-backups.js';
 
 const DISCARD_MS = 20_000;
 
@@ -34,7 +36,7 @@ const DISCARD_MS = 20_000;
 interface Made {
   readonly backup: RepositoryBackup;
   /** Undefined: the control plane. */
-  readonly subject: Pick<Subject, 'kind' | 'id'> | undefined;
+  readonly subject: Pick<AnySubject, 'kind' | 'id'> | undefined;
   readonly omission: string;
 }
 
@@ -46,12 +48,13 @@ export class BackupMaker {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(SetBackups) private readonly sets: SetBackups,
     @Inject(ServerBackups) private readonly server: ServerBackups,
+    @Inject(BucketBackups) private readonly buckets: BucketBackups,
   ) {}
 
   /** @param warn Gets the names of what the backup lacks. */
-  async make(subject: Subject | undefined, order: BackupOrder, warn: (text: string) => void): Promise<RepositoryBackup> {
+  async make(subject: AnySubject | undefined, order: BackupOrder, warn: (text: string) => void): Promise<RepositoryBackup> {
     const beganAt = clock.timestamp();
-    const made = await (subject === undefined ? this.saveServer(order) : this.saveSet(subject, order)).catch(async (error: unknown) => {
+    const made = await this.save(subject, order).catch(async (error: unknown) => {
       if (error instanceof IncompleteSnapshot) await this.discard([error.id], order);
       throw error;
     });
@@ -65,18 +68,24 @@ export class BackupMaker {
   }
 
   /** An interrupted run may have stored its backup, and only failed to say so. @returns That backup, which is then recorded. */
-  async findSince(subject: Subject | undefined, sinceMs: number, order: WorkOrder): Promise<RepositoryBackup | undefined> {
+  async findSince(subject: AnySubject | undefined, sinceMs: number, order: WorkOrder): Promise<RepositoryBackup | undefined> {
     const { backups, usable } = await listContents(order.restic, order.repository, order.signal);
     const holders = holdersOf(this.store.readNow(listSeriesHolders), backups);
     const isOwn = ({ series }: RepositoryBackup): boolean =>
       subject === undefined
         ? series === this.server.series()
         : holders.get(series)?.id === subject.id && holders.get(series)?.kind === subject.kind;
-    const main = usable.findLast((one) => isOwn(one) && isComplete(one) && Date.parse(one.created_at) >= sinceMs);
+    const main = usable.findLast((one) => isOwn(one) && isComplete(one) && (pastMs(one.created_at, clock.nowMs()) ?? 0) >= sinceMs);
     if (main === undefined) return undefined;
     const parts = usable.filter(({ id }) => main.volumes?.some(({ backup }) => backup === id));
     const made = [...parts, main].map((backup) => ({ backup, subject: holders.get(backup.series), omission: '' }));
     return this.record(made, main.created_at, order);
+  }
+
+  private async save(subject: AnySubject | undefined, order: BackupOrder): Promise<Made[]> {
+    if (subject === undefined) return this.saveServer(order);
+    if (subject.kind !== 'bucket') return this.saveSet(subject, order);
+    return [{ backup: rendered(await this.buckets.save(subject, order)), subject, omission: '' }];
   }
 
   private async saveServer(order: BackupOrder): Promise<Made[]> {

@@ -3,10 +3,14 @@ import type { Store } from '@incus/db/store/store.js';
 import { listContents } from '../core/repository-contents.js';
 import { claimsOf, derivedSeries, newSeries } from '../core/series.js';
 import type { WorkOrder } from '../core/work-order.js';
-import type { Member } from './set-plan.js';
+import type { AnySubject } from '../core/subjects.js';
 
 /** The series of the next backup. It is stored first, and continues the one that release 0.2.0 has begun. */
-export async function seriesFor(store: Store, { subject, parent }: Omit<Member, 'series'>, order: WorkOrder): Promise<string> {
+export async function seriesFor(
+  store: Store,
+  { subject, parent }: { readonly subject: AnySubject; readonly parent?: string | undefined },
+  order: WorkOrder,
+): Promise<string> {
   if (!store.readNow(hasSeriesTable)) return derivedSeries(subject);
   const stored = store.readNow((view) => findSeries(view, subject));
   if (stored !== undefined) return stored.name;

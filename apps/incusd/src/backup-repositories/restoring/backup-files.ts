@@ -28,6 +28,7 @@ export async function pullFile(
   signal: AbortSignal,
 ): Promise<PulledFile> {
   if (path === '' || path.includes('\0')) throw invalid('Missing or invalid path');
+  if (backup.type === 'bucket') throw invalid('The backup of a bucket has no single files. Restore it under a new name');
   const inner = posix.resolve('/', path);
   if (backup.type === 'virtual-machine' && inner !== `/${DISK_FILE}`) throw notImplemented('single files from the backup of a disk');
   const whole = posix.resolve(`/${VOLUME_NAME}`, backup.type === 'container' ? 'rootfs' : '.', `.${inner}`);

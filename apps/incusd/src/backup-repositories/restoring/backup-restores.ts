@@ -23,9 +23,10 @@ import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork,
 import { continuedBy, keptPolicy } from './continued-series.js';
 import { isArriving, type Place, planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
 import { asTrial, profilesOf, withoutSchedules } from './trial-instance.js';
-import { isScratch } from '../core/subjects.js';
+import { isInPool, isScratch } from '../core/subjects.js';
 import { withConfig } from '../../instances/exports/import-overrides.js';
 import { requireFreeName } from '../../instances/create/new-instance-planner.js';
+import { BucketRestores } from './bucket-restores.js';
 
 /** Creates instances and custom volumes from backups, through the gates of an import: nothing in a repository is trusted. */
 @Injectable()
@@ -36,6 +37,7 @@ export class BackupRestores {
     @Inject(InstanceImportService) private readonly instances: InstanceImportService,
     @Inject(VolumeImportService) private readonly volumes: VolumeImportService,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(BucketRestores) private readonly buckets: BucketRestores,
   ) {}
 
   /** Creates it on this member, in the caller's project. */
@@ -44,6 +46,7 @@ export class BackupRestores {
     const { type, ...original } = found.backup;
     checkRestore(found, post);
     const name = post.name || original.name;
+    if (type === 'bucket') return this.buckets.begin(caller, found, { name, pool: post.pool || original.pool });
     if (type === 'custom') this.demandNewVolumes(caller);
     else demandInProject(caller, 'can_create_instances', project);
     const volume = link(project, 'storage-pools', post.pool || original.pool, 'volumes', 'custom', name);
@@ -175,7 +178,7 @@ export class BackupRestores {
 /** @throws Fault `invalid` */
 export function checkRestore({ backup: { type } }: FoundBackup, { config, devices, profiles }: RepositoryBackupRestorePost): void {
   if (type === 'server') throw invalid('This is a backup of the control plane. See "All servers lost" in the manual');
-  if (type === 'custom' && (Object.keys({ ...config, ...devices }).length > 0 || profiles))
+  if (isInPool(type) && (Object.keys({ ...config, ...devices }).length > 0 || profiles))
     throw invalid('Keys and devices can be changed only when an instance is restored');
 }
 

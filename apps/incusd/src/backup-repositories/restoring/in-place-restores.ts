@@ -36,10 +36,13 @@ export class InPlaceRestores {
   /** What the restore replaces. @throws Fault */
   targetOf(caller: Caller, found: FoundBackup, post: RepositoryBackupRestorePost): Subject {
     checkRestore(found, post);
+    if (found.backup.type === 'bucket')
+      throw invalid('A bucket cannot be restored in place. Restore it under a new name, or delete it first');
     if (post.name !== '' || post.pool !== '' || post.profiles) throw invalid('A restore in place takes no name, pool or profiles');
     return this.store.readNow((view) => {
       const holder = found.backup.owner ? holdersOf(listSeriesHolders(view), found.contents.backups).get(found.backup.series) : undefined;
-      const subject = holder && findSubject(view, holder);
+      const subject =
+        holder === undefined || holder.kind === 'bucket' ? undefined : findSubject(view, { kind: holder.kind, id: holder.id });
       if (subject?.project !== (subject?.kind === 'volume' ? effectiveProject(view, caller.project, 'storage.volumes') : caller.project))
         throw invalid(
           `This project no longer has the ${quote(found.backup.name)} that the backup was made of. Restore it under a new name`,

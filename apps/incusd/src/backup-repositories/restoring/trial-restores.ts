@@ -11,7 +11,7 @@ import { StoreOf } from '../../store.port.js';
 import { BackupCatalog, type FoundBackup } from '../core/backup-catalog.js';
 import { isComplete, isDamaged } from '../core/repository-contents.js';
 import { requireLayout } from '../core/backup-labels.js';
-import type { Subject } from '../core/subjects.js';
+import { isInPool, type Subject } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { Findings } from '../jobs/job-claims.js';
 import { BackupRestores } from './backup-restores.js';
@@ -40,7 +40,7 @@ export class TrialRestores {
     const latest = new Map<string, RepositoryBackup>();
     for (const backup of opened.reachable) {
       const { project, name } = backup.owner ?? backup;
-      if (project !== caller.project || backup.type === 'custom' || isDamaged(repository, backup.id)) continue;
+      if (project !== caller.project || isInPool(backup.type) || isDamaged(repository, backup.id)) continue;
       if (rank(backup) >= rank(latest.get(name) ?? backup)) latest.set(name, backup);
     }
     return [...latest.values()].map((backup) => ({ ...opened, backup }));

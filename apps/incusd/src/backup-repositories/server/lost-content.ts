@@ -20,7 +20,7 @@ import { rootDisk } from '../../instances/core/device-selectors.js';
 import { DAEMON_VOLUME_KEYS } from '../../storage/custom-volumes/daemon-storage-volumes.js';
 import { creationConfig, isInStateDirectory } from './recovered-pools.js';
 import type { Manifest } from './server-files.js';
-import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { BUCKET_CREATED_AT, listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { isScratch } from '../core/subjects.js';
 
 const withoutVolatile = (config: ConfigMap): ConfigMap =>
@@ -51,7 +51,7 @@ export function lostContent(view: View, nodes: readonly NodeRecord[], manifest: 
   return [...members, ...objects.map(({ rowId: _rowId, ...object }) => object)];
 }
 
-/** All instances and these volumes, as a recovery knows them. @param nameOf Gives the `member` for a location. */
+/** All instances and buckets and these volumes, as a recovery knows them. @param nameOf Gives the `member` for a location. */
 export function lostObjects(
   view: View,
   volumes: readonly StorageVolumeRecord[],
@@ -85,7 +85,23 @@ export function lostObjects(
       ...(config['volatile.last_state.power'] === 'RUNNING' ? { start: { priority, delaySeconds } } : {}),
     };
   });
-  return [...lostVolumes, ...instances];
+  const buckets = listBuckets(view, {}).map(
+    ({ id, project, pool, name, location, description, config }): LostObject & { rowId: number } => ({
+      ...{
+        kind: 'bucket',
+        rowId: id,
+        project,
+        pool,
+        name,
+        member: nameOf(location),
+        createdAt: BUCKET_CREATED_AT,
+        ...holders.get(`bucket/${id}`),
+      },
+      settings: { description, config },
+      grants: grants.get(`storage_bucket/${project}/${pool}/${name}`) ?? [],
+    }),
+  );
+  return [...lostVolumes, ...buckets, ...instances];
 }
 
 function grantsByObject(view: View): ReadonlyMap<string, readonly GroupRole[]> {
@@ -106,9 +122,6 @@ export function lossNotices(view: View, nodes: readonly NodeRecord[], manifest: 
   const images = listImages(view, { project: undefined })
     .filter(({ cached, aliases }) => !cached || aliases.length > 0)
     .map(({ project, fingerprint, aliases }) => [`${project}/${fingerprint.slice(0, 12)}`, ...aliases.map(({ name }) => name)].join(' '));
-  const buckets = listBuckets(view, {})
-    .filter(({ nodeId }) => nodeId !== null)
-    .map(({ pool, project, name, location }) => `${project}/${pool}/${name}${nodes.length > 1 ? ` on ${location}` : ''}`);
   const settings = nodes.flatMap(({ id, name }) => {
     const readAt = manifest.members.find((member) => member.id === id)?.readAt;
     if (readAt === manifest.createdAt) return [];
@@ -117,7 +130,6 @@ export function lossNotices(view: View, nodes: readonly NodeRecord[], manifest: 
   });
   return [
     ...section('Images are not backed up. These are lost:', images),
-    ...section('Storage buckets are not backed up. These are lost:', buckets),
     ...section(
       'Snapshots and exported tarballs are not backed up. Those of these instances and volumes are lost:',
       ownersOfSnapshots(view),

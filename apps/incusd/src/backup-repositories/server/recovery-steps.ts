@@ -13,7 +13,7 @@ type Named = Pick<LostObject, 'kind' | 'project' | 'pool' | 'name'>;
 export interface RecoveryFacts {
   readonly recovery: Recovery;
   readonly objects: readonly Item<LostObject>[];
-  /** Of instances and custom volumes, oldest first. */
+  /** Of instances, custom volumes and buckets, oldest first. */
   readonly backups: readonly FoundBackup[];
   /** The member that has taken the place of a former one. Undefined: none yet. */
   readonly targetOf: (member: string) => string | undefined;
@@ -22,9 +22,9 @@ export interface RecoveryFacts {
 }
 
 const labelOf = ({ kind, project, pool, name }: Named): string =>
-  kind === 'custom' ? `volume ${project}/${pool}/${name}` : `instance ${project}/${name}`;
+  kind === 'instance' ? `instance ${project}/${name}` : `${kind === 'custom' ? 'volume' : kind} ${project}/${pool}/${name}`;
 const namedOf = ({ type, project, pool, name }: FoundBackup): Named => ({
-  kind: type === 'custom' ? 'custom' : 'instance',
+  kind: type === 'custom' || type === 'bucket' ? type : 'instance',
   project,
   pool,
   name,
@@ -108,7 +108,7 @@ function match({ recovery, objects, backups }: RecoveryFacts): { wanted: Wanted[
   const others = [...bySeries].flatMap(([series, all]) => (claimants.has(series) ? [] : (latestOf(all) ?? [])));
   const namesakes = groupBy(others.toSorted(byTime), (backup) => labelOf(namedOf(backup)));
   const wanted = objects.map((item): Wanted => {
-    const isOfMember = ({ location }: FoundBackup): boolean => item.kind !== 'custom' || item.member === '' || location === item.member;
+    const isOfMember = ({ location }: FoundBackup): boolean => item.kind === 'instance' || item.member === '' || location === item.member;
     // Release 0.2.0 gives one series to restored volumes of one name on several members.
     const ofSeries = (series: string): FoundBackup[] =>
       (bySeries.get(series) ?? []).filter((one) => claimants.get(series)?.length === 1 || isOfMember(one));
@@ -138,8 +138,8 @@ function match({ recovery, objects, backups }: RecoveryFacts): { wanted: Wanted[
 
 const byTime = (a: FoundBackup, b: FoundBackup): number => Date.parse(a.created_at) - Date.parse(b.created_at);
 
-/** Each member can have a volume of its own with one name. */
-const placeOf = (one: Named & Pick<Wanted, 'member'>): string => `${labelOf(one)} ${one.kind === 'custom' ? one.member : ''}`;
+/** Each member can have a volume or bucket of its own with one name. */
+const placeOf = (one: Named & Pick<Wanted, 'member'>): string => `${labelOf(one)} ${one.kind === 'instance' ? '' : one.member}`;
 
 /** A dependent volume gets the backup of its instance's instant, also if it has a later one. */
 function withSets(all: readonly Wanted[], backups: readonly FoundBackup[]): (one: Wanted) => Wanted {
@@ -154,7 +154,7 @@ function stepOf(wanted: Wanted, recovery: Recovery, place: Pick<RecoveryStep, 't
   const isOutdated = item !== undefined && backup !== undefined && isBefore(backup.created_at, recovery.backedUpAt);
   return {
     ...{ id: item?.id ?? 0, type: kind, project, name, ...place },
-    pool: kind === 'custom' || isOutdated ? wanted.pool : '',
+    pool: kind !== 'instance' || isOutdated ? wanted.pool : '',
     backup: exists || backup === undefined ? null : { repository: backup.repository, id: backup.id, created_at: backup.created_at },
     settings: isOutdated && (item.state === 'pending' || !exists) ? item.settings : null,
     starts: item?.start !== undefined,

@@ -7,6 +7,7 @@ import { listAuthGroups, updateAuthGroup } from '@incus/db/repositories/access/a
 import {
   deleteSomeRecoveryItems,
   findRecoveryItem,
+  isLostObject,
   isRecovering,
   type Item,
   listRecoveryItems,
@@ -19,6 +20,8 @@ import { findInstance } from '@incus/db/repositories/instances/instances.reposit
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
+import { BUCKET_CREATED_AT, findSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { ALONE, type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
@@ -26,6 +29,7 @@ import { knownContents } from '../core/repository-contents.js';
 import { ResticRunner } from '../core/restic-runner.js';
 import { checkMoves, configAt, joinedNode, recoverMember } from './recovered-members.js';
 import { type FoundBackup, notBack, type RecoveryFacts, recoverySteps } from './recovery-steps.js';
+import { clock } from '../../clock.js';
 
 const noRecovery = (): Error =>
   notFound(
@@ -60,7 +64,7 @@ export class RecoveryService {
       const members = items.filter((item) => item.kind === 'member');
       const { steps, notices, lost } = recoverySteps({
         ...{ recovery, backups },
-        objects: items.filter((item): item is Item<LostObject> => item.kind === 'instance' || item.kind === 'custom'),
+        objects: items.filter(isLostObject),
         targetOf: this.targets(view, new Map([...members.map(({ name, heir }) => [name, heir] as const), ...heirs])),
         existing: (object, target) => creationDateOf(view, object, target),
       });
@@ -74,7 +78,7 @@ export class RecoveryService {
     await this.store.transaction(async (tx) => {
       const item = isRecovering(tx) ? findRecoveryItem(tx, id) : undefined;
       if (item === undefined) throw notFound('Recovery item not found');
-      if (item.state === 'pending' && (item.kind === 'instance' || item.kind === 'custom')) grantRoles(tx, item);
+      if (item.state === 'pending' && isLostObject(item)) grantRoles(tx, item);
       if (item.state !== 'done') updateRecoveryItem(tx, { ...item, state });
     });
   }
@@ -119,7 +123,11 @@ function creationDateOf(view: View, object: Pick<LostObject, 'kind' | 'project' 
   const { kind, project, pool, name } = object;
   if (kind === 'instance') return findInstance(view, project, name)?.createdAt;
   const nodeId = target === '' ? undefined : (joinedNode(view, target)?.id ?? 0);
-  return findStorageVolume(view, { pool, project, type: 'custom', name, nodeId })?.createdAt;
+  if (kind === 'custom') return findStorageVolume(view, { pool, project, type: 'custom', name, nodeId })?.createdAt;
+  const bucket = listBuckets(view, { pool, project, name }).find((one) => nodeId === undefined || (one.nodeId ?? nodeId) === nodeId);
+  if (bucket === undefined) return undefined;
+  // One in a gateway has survived, and a restored one continues a series. Any other is new.
+  return bucket.nodeId === null || findSeries(view, { kind, id: bucket.id })?.restoredFrom ? BUCKET_CREATED_AT : clock.timestamp();
 }
 
 /** Not on a different instance or volume that has got the name. */

@@ -38,6 +38,7 @@ export interface Outlook {
   /** By ID. The scratch instances of drills and their volumes are not among them. */
   readonly instances: ReadonlyMap<number, ObjectOutlook>;
   readonly volumes: ReadonlyMap<number, ObjectOutlook>;
+  readonly buckets: ReadonlyMap<number, ObjectOutlook>;
   /** `serverBackupAt`: of the latest backup of the control plane, which the recovery of all servers begins with. */
   readonly repositories: readonly { readonly name: string; readonly problem: string; readonly serverBackupAt: string | undefined }[];
 }
@@ -65,7 +66,7 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
     ]),
   );
   const outlookFor = (object: Known): ObjectOutlook => {
-    const key = { kind: object.kind === 'custom' ? 'volume' : 'instance', id: object.rowId } as const;
+    const key = { kind: object.kind === 'custom' ? 'volume' : object.kind, id: object.rowId } as const;
     const own = plans.get(`${key.kind}/${key.id}`) ?? [];
     const drills = key.kind === 'instance' ? (plans.get(`drill/${key.id}`) ?? []) : [];
     const points = [...new Set([...planned.keys(), ...own.map(({ repositoryName }) => repositoryName)])].flatMap(
@@ -93,6 +94,7 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
   return {
     instances: ofKind('instance'),
     volumes: ofKind('custom'),
+    buckets: ofKind('bucket'),
     repositories: listings.map(({ repository: { name }, contents, problem }) => ({
       ...{ name, problem },
       serverBackupAt: contents?.usable.findLast(({ type }) => type === 'server')?.created_at,

@@ -29,7 +29,14 @@ export class SourceChecks {
     const plans = await this.store.read(listJobPlans);
     const checks: BackupCheck[] = [];
     for (const { subject, repositoryName, state } of plans.filter(({ kind }) => kind !== 'drill')) {
-      if (subject === undefined || !hasDisk(subject) || repositoryName !== order.repository.name || !state?.succeededAt) continue;
+      if (
+        subject === undefined ||
+        subject.kind === 'bucket' ||
+        !hasDisk(subject) ||
+        repositoryName !== order.repository.name ||
+        !state?.succeededAt
+      )
+        continue;
       order.signal.throwIfAborted();
       order.progress.say(`Comparing ${subject.name}`);
       const outcome = await this.check(subject, order).catch((error: unknown) => ({

@@ -9,6 +9,8 @@ import { admitNewBucket, insertBucket, type NewBucket } from '@incus/db/reposito
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
+import { BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { changedLocationKey } from '../../storage/pools/pool-checks.js';
@@ -38,6 +40,12 @@ export class BucketCreation {
       throw invalid('Storage pool does not support buckets: its members share it');
   }
 
+  /** @throws Fault for a key that members of the previous release refuse */
+  requireKnownKeys(config: ConfigMap): void {
+    const key = BUCKET_BACKUP_KEYS.find((one) => config[one]);
+    if (key !== undefined) this.peers.gate.require('bucketBackups', `set ${key} of a bucket`);
+  }
+
   /** Validates a new bucket. @throws Fault */
   async plan(caller: Caller, pool: string, post: StorageBucketsPost): Promise<NewBucket> {
     return this.store.read((view) => {
@@ -47,6 +55,7 @@ export class BucketCreation {
       const { spec } = this.mounts.usable(pool);
       const config = withPoolPresets(spec.config, 'bucket', post.config);
       requireShortLists([config]);
+      this.requireKnownKeys(config);
       validateChanges(config, withPoolPresets(spec.config, 'bucket', {}), (judged) =>
         this.storages.of(pool).validate({ pool, name: post.name, config: judged }),
       );

@@ -4,6 +4,10 @@ import { quote } from '@incus/api/values/go-text.js';
 import { openArchive } from '@incus/drivers/image/archive/archive-stream.js';
 import { encodeEntry, padding, type TarEntry } from '@incus/drivers/image/archive/tar-format.js';
 import { TarReader } from '@incus/drivers/image/archive/tar-reader.js';
+import type { Readable } from 'node:stream';
+import type { BackedUpBucket } from '@incus/drivers/documents/backup-index.js';
+import { readDocument } from '@incus/drivers/documents/read-document.js';
+import { DESCRIPTION_BYTES_MAX } from '@incus/drivers/documents/backup-index.js';
 import { clock } from '../../clock.js';
 import type { CarriedObject } from '../core/bucket-storage.js';
 import { checkedAttributes, ChecksumSchema, parseStored } from '../objects/object-meta.js';
@@ -11,6 +15,7 @@ import { bytesOf, textOf } from '../protocol/s3-request.js';
 
 /** A backup has the format of Incus: `backup/index.yaml`, then each object as `backup/bucket/KEY`. Incus skips the two additions. */
 
+const INDEX = 'backup/index.yaml';
 const OBJECTS = 'backup/bucket/';
 /** The objects whose keys end in a slash, with `.folder` in its place. */
 const FOLDERS = 'backup/bucket-folders/';
@@ -27,7 +32,7 @@ const headerOf = (name: string, storedBytes: number, at: Date, xattrs: TarEntry[
 /** The entries of the archive, without its end. */
 export async function* archiveEntries(index: string, objects: AsyncIterable<CarriedObject>): AsyncGenerator<Buffer> {
   const body = Buffer.from(index);
-  yield Buffer.concat([headerOf('backup/index.yaml', body.length, clock.now(), new Map()), body, padding(body.length)]);
+  yield Buffer.concat([headerOf(INDEX, body.length, clock.now(), new Map()), body, padding(body.length)]);
   for await (const { key, content, attributes, modifiedAt, checksum } of objects) {
     const json = JSON.stringify({ ...attributes, checksum });
     const name = key.endsWith('/') ? `${FOLDERS}${key.slice(0, -1)}.folder` : `${OBJECTS}${key}`;
@@ -43,23 +48,50 @@ export async function* archivedObjects(file: string, signal: AbortSignal): Async
   const stop = (): void => archive.close();
   signal.addEventListener('abort', stop, { once: true });
   try {
-    const reader = new TarReader(archive.tar);
-    for (let entry = await reader.next(); entry !== undefined; entry = await reader.next()) {
-      const key = keyOf(textOf(entry.name).replace(/^\.\//, ''));
-      if (key === undefined || entry.kind === 'directory') continue;
-      if (entry.kind !== 'file' || entry.sparse !== undefined || bytesOf(textOf(entry.name)) !== entry.name)
-        throw invalid(`The entry ${quote(key.slice(0, 200))} of the backup is not a plain file with a UTF-8 name`);
-      const json = entry.xattrs.get(ATTRIBUTES)?.toString() ?? '{}';
-      const attributes = checkedAttributes(parseStored(z.unknown(), json));
-      const checksum = parseStored(WithChecksum, json)?.checksum;
-      const modifiedAt = new Date(Math.min(Math.max(Number(entry.mtime) * 1000, 0), clock.nowMs()));
-      yield { key, content: { bytes: entry.storedBytes, chunks: reader.body() }, attributes, modifiedAt, checksum };
-    }
+    yield* objectsIn(new TarReader(archive.tar));
     await archive.finish();
     signal.throwIfAborted();
   } finally {
     signal.removeEventListener('abort', stop);
     archive.close();
+  }
+}
+
+/** As {@link archivedObjects}, for an uncompressed stream. It is read to its end, so that a late failure of its source counts. */
+export async function* streamedObjects(open: () => Readable): AsyncGenerator<CarriedObject> {
+  const stream = open();
+  try {
+    const chunks = stream.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
+    yield* objectsIn(new TarReader(chunks));
+    while ((await chunks.next()).done !== true);
+  } finally {
+    stream.destroy();
+  }
+}
+
+/** Of a stream that {@link archiveEntries} has made. @throws Fault `invalid` */
+export async function streamedIndex(open: () => Readable): Promise<BackedUpBucket> {
+  const stream = open();
+  try {
+    const reader = new TarReader(stream);
+    if ((await reader.next())?.name !== INDEX) throw invalid('The backup has no description');
+    return await readDocument('bucketIndex', await reader.readWhole(DESCRIPTION_BYTES_MAX, INDEX));
+  } finally {
+    stream.destroy();
+  }
+}
+
+async function* objectsIn(reader: TarReader): AsyncGenerator<CarriedObject> {
+  for (let entry = await reader.next(); entry !== undefined; entry = await reader.next()) {
+    const key = keyOf(textOf(entry.name).replace(/^\.\//, ''));
+    if (key === undefined || entry.kind === 'directory') continue;
+    if (entry.kind !== 'file' || entry.sparse !== undefined || bytesOf(textOf(entry.name)) !== entry.name)
+      throw invalid(`The entry ${quote(key.slice(0, 200))} of the backup is not a plain file with a UTF-8 name`);
+    const json = entry.xattrs.get(ATTRIBUTES)?.toString() ?? '{}';
+    const attributes = checkedAttributes(parseStored(z.unknown(), json));
+    const checksum = parseStored(WithChecksum, json)?.checksum;
+    const modifiedAt = new Date(Math.min(Math.max(Number(entry.mtime) * 1000, 0), clock.nowMs()));
+    yield { key, content: { bytes: entry.storedBytes, chunks: reader.body() }, attributes, modifiedAt, checksum };
   }
 }
 

@@ -59,15 +59,17 @@ export class BucketExportKind implements ExportKind<BucketRecord> {
     return false;
   }
 
-  /** Clients keep writing. Each object is packed as it was when it got the lock. */
   async pack({ id }: BucketRecord, order: PackOrder): Promise<void> {
+    // tar adds only the end of the archive.
+    await this.read(id, order.signal, (entries, signal) => packTar(['--files-from=/dev/null'], { ...order, signal, before: entries }));
+  }
+
+  /** Passes the entries of the archive to `work`. Clients keep writing. Each object is packed as it was when it got the lock. */
+  read(id: number, signal: AbortSignal, work: (entries: () => AsyncIterable<Buffer>, signal: AbortSignal) => Promise<void>): Promise<void> {
     const { bucket, keys } = this.store.readNow((view) => ({ bucket: getBucketById(view, id), keys: listBucketKeys(view, id) }));
     const { name, pool } = bucket;
     const config = { bucket: renderBucket(bucket, ''), bucket_keys: keys };
     const index = descriptionYaml({ name, backend: this.mounts.usable(pool).driver.definition.name, pool, type: 'bucket', config });
-    await this.storages.of(pool).read(bucket, order.signal, (objects, signal) =>
-      // tar adds only the end of the archive.
-      packTar(['--files-from=/dev/null'], { ...order, signal, before: () => archiveEntries(index, objects) }),
-    );
+    return this.storages.of(pool).read(bucket, signal, (objects, ending) => work(() => archiveEntries(index, objects), ending));
   }
 }

@@ -4,6 +4,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { requireRoomForKeys } from '@incus/db/repositories/storage/storage-bucket-keys.repository.js';
 import { readBucketBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
+import type { BackedUpBucket } from '@incus/drivers/documents/backup-index.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
 import { Uploads } from '../../storage/exports/uploads.js';
@@ -15,16 +16,18 @@ import { BucketStorages } from '../core/bucket-storages.js';
 import { chargeOfObjects } from '../objects/bucket-space.js';
 import { archivedObjects } from './bucket-archive.js';
 import { bucketOperation } from './bucket-exports.service.js';
+import type { CarriedObject } from '../core/bucket-storage.js';
+import { S3Error } from '../protocol/s3-error.js';
 
 /** Raises `size` if the objects exceed it: it may have been lowered, and Incus counts differently. The project's limits still apply. */
-async function withRoomFor(file: string, config: ConfigMap, signal: AbortSignal): Promise<ConfigMap> {
+async function withRoomFor(objects: () => AsyncIterable<CarriedObject>, config: ConfigMap): Promise<ConfigMap> {
   const size = sizeOf(config);
   if (size === undefined) return config;
-  const needed = await chargeOfObjects(archivedObjects(file, signal));
+  const needed = await chargeOfObjects(objects());
   return needed <= size ? config : { ...config, size: `${Math.ceil(needed / 1024 ** 2)}MiB` };
 }
 
-/** Creates buckets from uploaded backups, with the keys that they had. */
+/** Creates buckets from uploaded backups and those in repositories, with the keys that they had. */
 @Injectable()
 export class BucketImportService {
   constructor(
@@ -37,22 +40,44 @@ export class BucketImportService {
   async begin(caller: Caller, { pool, name }: NamedBucket, body: Readable): Promise<Operation> {
     this.creation.requirePool(pool);
     return this.uploads.receive(caller, body, async (file) => {
-      const backup = await readBucketBackupIndex(file, caller.signal);
-      const validate = (_: unknown, judged: ConfigMap): void => this.storages.of(pool).validate({ pool, name: '', config: judged });
-      const config = knownConfig({ volumes: { validate } }, { type: 'bucket', name: '' }, backup.config);
-      const bucket = await this.creation.plan(caller, pool, { name: name || backup.name, description: backup.description, config });
-      requireRoomForKeys(backup.keys.length);
-      const keys = backup.keys.map(completedKey);
+      const { bucket, keys } = await this.plan(caller, { pool, name }, await readBucketBackupIndex(file, caller.signal));
       return {
         ...bucketOperation(caller, bucket),
         description: 'Restoring bucket backup',
         failure: 'Create bucket from backup',
         cancellable: true,
         run: async (signal) => {
-          const fitting = { ...bucket, config: await withRoomFor(file, bucket.config, signal) };
+          const fitting = { ...bucket, config: await withRoomFor(() => archivedObjects(file, signal), bucket.config) };
           await this.creation.create(caller, fitting, { keys, objects: archivedObjects(file, signal) }, signal);
         },
       };
     });
+  }
+
+  /** @param objects Each call reads the backup again. That is slow, so they are counted only if they do not fit. */
+  async createFrom(
+    caller: Caller,
+    named: NamedBucket,
+    backup: BackedUpBucket,
+    objects: () => AsyncIterable<CarriedObject>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { bucket, keys } = await this.plan(caller, named, backup);
+    try {
+      await this.creation.create(caller, bucket, { keys, objects: objects() }, signal);
+    } catch (error) {
+      const config = error instanceof S3Error && error.code === 'QuotaExceeded' ? await withRoomFor(objects, bucket.config) : bucket.config;
+      if (config === bucket.config) throw error;
+      await this.creation.create(caller, { ...bucket, config }, { keys, objects: objects() }, signal);
+    }
+  }
+
+  private async plan(caller: Caller, { pool, name }: NamedBucket, backup: BackedUpBucket) {
+    this.creation.requirePool(pool);
+    const validate = (_: unknown, judged: ConfigMap): void => this.storages.of(pool).validate({ pool, name: '', config: judged });
+    const config = knownConfig({ volumes: { validate } }, { type: 'bucket', name: '' }, backup.config);
+    const bucket = await this.creation.plan(caller, pool, { name: name || backup.name, description: backup.description, config });
+    requireRoomForKeys(backup.keys.length);
+    return { bucket, keys: backup.keys.map(completedKey) };
   }
 }

@@ -52,7 +52,9 @@ function ofJob(job: ScheduledJob, { nowMs, members }: ClusterFacts): Finding {
       advice: 'Choose a repository that exists and that the project may use',
       commands: [
         incus('backup repository list', [], { project }),
-        job.type === 'custom' ? setOnVolume(job, key) : incus('config set', [name, key], { project }),
+        job.pool === ''
+          ? incus('config set', [name, key], { project })
+          : incus(`storage ${job.type === 'bucket' ? 'bucket' : 'volume'} set`, [job.pool, name, key], { project, target: member }),
       ],
     };
   }
@@ -89,6 +91,12 @@ function wordsOf(job: ScheduledJob): JobWords {
         title: `backup of volume ${volumeText(job)}`,
         url: volumeUrl(job),
         run: incus('backup create', [repository], { project, target, flags: [`--volume=${pool}/${name}`] }),
+      };
+    case 'bucket':
+      return {
+        title: `backup of bucket ${volumeText(job)}`,
+        url: link(project, 'storage-pools', pool, 'buckets', name),
+        run: incus('backup create', [repository], { project, target, flags: [`--bucket=${pool}/${name}`] }),
       };
     default:
       return {

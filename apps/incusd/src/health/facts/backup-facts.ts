@@ -9,7 +9,7 @@ import { attachedVolumes, isInSet } from '../../backup-repositories/core/set-mem
 import { pastMs } from '@incus/base/clock.js';
 
 export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'project' | 'name'> {
-  /** Of a custom volume; otherwise empty. */
+  /** Of a custom volume or a bucket; otherwise empty. */
   readonly pool: string;
   /** The member that has the instance or the local volume. Empty if no single member has it, and on a single server. */
   readonly member: string;
@@ -57,7 +57,7 @@ function jobOf(plan: JobPlan, nowMs: number, memberName: MemberName): ScheduledJ
     type: typeOf(plan),
     project: subject?.project ?? '',
     name: subject?.name ?? '',
-    pool: volume?.pool ?? '',
+    pool: subject?.kind === 'instance' ? '' : (subject?.pool ?? ''),
     member: memberName((volume ?? subject)?.nodeId),
     problem,
     error: state?.error ?? '',

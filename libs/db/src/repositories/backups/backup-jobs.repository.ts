@@ -1,13 +1,13 @@
 import type { Tx, View } from '../../store/store.js';
 import { hasBackupTables } from './backup-repositories.repository.js';
 
-/** `instance` and `volume` back up an object, and `drill` tests the backup of an instance; the others belong to the repository. */
-export type BackupJobKind = 'instance' | 'volume' | 'drill' | 'server' | 'prune' | 'verify';
+/** `instance`, `volume` and `bucket` back up an object, and `drill` tests the backup of an instance; the others belong to the repository. */
+export type BackupJobKind = 'instance' | 'volume' | 'bucket' | 'drill' | 'server' | 'prune' | 'verify';
 
 export interface BackupJobKey {
   readonly repositoryId: number;
   readonly kind: BackupJobKind;
-  /** Of the instance or custom volume; otherwise 0. */
+  /** Of the instance, custom volume or bucket; otherwise 0. */
   readonly objectId: number;
 }
 
@@ -28,28 +28,46 @@ export interface BackupJobState {
 
 export type BackupJobRecord = BackupJobKey & BackupJobState;
 
-const SELECT = `SELECT repository_id AS repositoryId, kind, COALESCE(instance_id, storage_volume_id, 0) AS objectId,
+const OF_INSTANCE = { table: 'instances', column: 'instance_id' };
+
+/** Where the objects of jobs and series are, and the column that refers to one. */
+export const OWNERS = {
+  instance: OF_INSTANCE,
+  drill: OF_INSTANCE,
+  volume: { table: 'storage_volumes', column: 'storage_volume_id' },
+  bucket: { table: 'storage_buckets', column: 'storage_bucket_id' },
+} as const;
+
+const ownerOf = ({ kind }: BackupJobKey): typeof OF_INSTANCE | undefined =>
+  (OWNERS as Partial<Record<BackupJobKind, typeof OF_INSTANCE>>)[kind];
+
+/** False while the cluster has members of release 0.2.0. It also stands for `backup_records`, and for the jobs of buckets. */
+export const hasSeriesTable = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'backup_series'") !== undefined;
+
+const select = (view: View): string => `SELECT repository_id AS repositoryId, kind,
+  COALESCE(instance_id, storage_volume_id, ${hasSeriesTable(view) ? 'storage_bucket_id, ' : ''}0) AS objectId,
   covered_until AS coveredUntil, runner_id AS runnerId, started_at AS startedAt, succeeded_at AS succeededAt, failed_at AS failedAt, error,
   backup FROM backup_jobs`;
-const OF_KEY = 'repository_id = ? AND kind = ? AND instance_id IS ? AND storage_volume_id IS ?';
 
-const valuesOf = ({ repositoryId, kind, objectId }: BackupJobKey) =>
-  [repositoryId, kind, kind === 'instance' || kind === 'drill' ? objectId : null, kind === 'volume' ? objectId : null] as const;
+/** A job of the repository itself has no instance. */
+const columnOf = (key: BackupJobKey): string => (ownerOf(key) ?? OF_INSTANCE).column;
+const ofKey = (key: BackupJobKey): string => `repository_id = ? AND kind = ? AND ${columnOf(key)} IS ?`;
+const valuesOf = (key: BackupJobKey) => [key.repositoryId, key.kind, ownerOf(key) === undefined ? null : key.objectId] as const;
 
 export const listBackupJobs = (view: View): BackupJobRecord[] =>
-  hasBackupTables(view) ? view.all<BackupJobRecord>(`${SELECT} ORDER BY id`) : [];
+  hasBackupTables(view) ? view.all<BackupJobRecord>(`${select(view)} ORDER BY id`) : [];
 
 export const findBackupJob = (view: View, key: BackupJobKey): BackupJobRecord | undefined =>
-  view.get<BackupJobRecord>(`${SELECT} WHERE ${OF_KEY}`, ...valuesOf(key));
+  view.get<BackupJobRecord>(`${select(view)} WHERE ${ofKey(key)}`, ...valuesOf(key));
 
 /** Adds the job unless it exists, or its repository or object is gone. */
 export function ensureBackupJob(tx: Tx, key: BackupJobKey, now: string): BackupJobRecord | undefined {
-  const table = { instance: 'instances', drill: 'instances', volume: 'storage_volumes' }[key.kind as string];
+  const table = ownerOf(key)?.table;
   const exists = (from: string, id: number): boolean => tx.get(`SELECT 1 FROM ${from} WHERE id = ?`, id) !== undefined;
   if (!exists('backup_repositories', key.repositoryId) || (table !== undefined && !exists(table, key.objectId))) return undefined;
   if (findBackupJob(tx, key) === undefined)
     tx.run(
-      "INSERT INTO backup_jobs (id, repository_id, kind, instance_id, storage_volume_id, covered_until, error) VALUES (?, ?, ?, ?, ?, ?, '')",
+      `INSERT INTO backup_jobs (id, repository_id, kind, ${columnOf(key)}, covered_until, error) VALUES (?, ?, ?, ?, ?, '')`,
       ...[tx.nextId('backup_jobs'), ...valuesOf(key), now],
     );
   return findBackupJob(tx, key);
@@ -58,15 +76,15 @@ export function ensureBackupJob(tx: Tx, key: BackupJobKey, now: string): BackupJ
 export function updateBackupJob(tx: Tx, job: BackupJobRecord): void {
   tx.run(
     `UPDATE backup_jobs SET covered_until = ?, runner_id = ?, started_at = ?, succeeded_at = ?, failed_at = ?, error = ?, backup = ?
-      WHERE ${OF_KEY}`,
+      WHERE ${ofKey(job)}`,
     ...[job.coveredUntil, job.runnerId, job.startedAt, job.succeededAt, job.failedAt, job.error, job.backup ?? '', ...valuesOf(job)],
   );
 }
 
 const KEYS = "key IN ('backups.repository', 'backups.schedule', 'backups.drill.schedule') AND value <> ''";
 
-/** The instances and custom volumes that have a job, or may have a key for backups. */
-export function backedUpIds(view: View): { readonly instances: number[]; readonly volumes: number[] } {
+/** The instances, custom volumes and buckets that have a job, or may have a key for backups. */
+export function backedUpIds(view: View): Readonly<Record<'instances' | 'volumes' | 'buckets', number[]>> {
   const jobs = (column: string): string =>
     hasBackupTables(view) ? `UNION SELECT ${column} FROM backup_jobs WHERE ${column} IS NOT NULL` : '';
   const ids = (sql: string): number[] => view.all<{ id: number }>(`${sql} ORDER BY 1`).map(({ id }) => id);
@@ -74,5 +92,8 @@ export function backedUpIds(view: View): { readonly instances: number[]; readonl
     instances: ids(`SELECT instance_id AS id FROM instances_config WHERE ${KEYS} UNION SELECT instance_id FROM instances_profiles
       WHERE profile_id IN (SELECT profile_id FROM profiles_config WHERE ${KEYS}) ${jobs('instance_id')}`),
     volumes: ids(`SELECT DISTINCT storage_volume_id AS id FROM storage_volumes_config WHERE ${KEYS} ${jobs('storage_volume_id')}`),
+    buckets: hasSeriesTable(view)
+      ? ids(`SELECT DISTINCT storage_bucket_id AS id FROM storage_buckets_config WHERE ${KEYS} ${jobs('storage_bucket_id')}`)
+      : [],
   };
 }

@@ -33,11 +33,11 @@ export interface LostMember {
 }
 
 export interface LostObject {
-  readonly kind: 'instance' | 'custom';
+  readonly kind: 'instance' | 'custom' | 'bucket';
   readonly project: string;
   readonly pool: string;
   readonly name: string;
-  /** Empty on a standalone server, and for a volume that all members share. */
+  /** Empty on a standalone server, and for a volume or bucket that all members share. */
   readonly member: string;
   readonly createdAt: string;
   /** As in `SeriesHolder`. Version 0.2.0 did not record them. */
@@ -58,6 +58,8 @@ interface Row {
   readonly state: RecoveryState;
   readonly content: string;
 }
+
+export const isLostObject = (one: Item): one is Item<LostObject> => one.kind !== 'recovery' && one.kind !== 'member';
 
 const item = ({ id, state, content }: Row): Item => ({ ...(JSON.parse(content) as RecoveryContent), id, state });
 

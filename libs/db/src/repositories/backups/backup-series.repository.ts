@@ -1,9 +1,9 @@
-/** The series of backups that each instance and custom volume continues. See docs/decisions/0062-series-and-sets.md. */
+/** The series of backups that each instance, custom volume and bucket continues. See docs/decisions/0062-series-and-sets.md. */
 import type { Tx, View } from '../../store/store.js';
-import { listBackupJobs } from './backup-jobs.repository.js';
+import { hasSeriesTable, listBackupJobs, OWNERS } from './backup-jobs.repository.js';
 
 export interface SeriesKey {
-  readonly kind: 'instance' | 'volume';
+  readonly kind: 'instance' | 'volume' | 'bucket';
   readonly id: number;
 }
 
@@ -15,7 +15,7 @@ export interface SeriesRecord {
   readonly omission: string;
 }
 
-/** An instance or a custom volume, with all that leads to its backups. */
+/** An instance, a custom volume or a bucket, with all that leads to its backups. */
 export interface SeriesHolder extends SeriesKey {
   readonly project: string;
   /** Empty for an instance. */
@@ -28,10 +28,12 @@ export interface SeriesHolder extends SeriesKey {
   readonly lastBackups: readonly string[];
 }
 
-const columnOf = ({ kind }: SeriesKey): string => (kind === 'instance' ? 'instance_id' : 'storage_volume_id');
+const columnOf = ({ kind }: SeriesKey): string => OWNERS[kind].column;
 
-/** False while the cluster has members of release 0.2.0. It also stands for `backup_records`. */
-export const hasSeriesTable = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'backup_series'") !== undefined;
+export { hasSeriesTable };
+
+/** Buckets record no time of creation. */
+export const BUCKET_CREATED_AT = '1970-01-01T00:00:00Z';
 
 export const findSeries = (view: View, key: SeriesKey): SeriesRecord | undefined =>
   hasSeriesTable(view)
@@ -41,7 +43,7 @@ export const findSeries = (view: View, key: SeriesKey): SeriesRecord | undefined
 /** Does nothing if the object is gone or has a series, or a different object has this one. */
 export function takeSeries(tx: Tx, key: SeriesKey, name: string, restoredFrom = ''): void {
   if (!hasSeriesTable(tx) || findSeries(tx, key) !== undefined || tx.get('SELECT 1 FROM backup_series WHERE name = ?', name)) return;
-  if (tx.get(`SELECT 1 FROM ${key.kind === 'instance' ? 'instances' : 'storage_volumes'} WHERE id = ?`, key.id) === undefined) return;
+  if (tx.get(`SELECT 1 FROM ${OWNERS[key.kind].table} WHERE id = ?`, key.id) === undefined) return;
   const sql = `INSERT INTO backup_series (id, ${columnOf(key)}, name, restored_from, omission) VALUES (?, ?, ?, ?, '')`;
   tx.run(sql, tx.nextId('backup_series'), key.id, name, restoredFrom);
 }
@@ -53,6 +55,8 @@ export function noteBackupOfSeries(tx: Tx, key: SeriesKey, omission: string): vo
 export function listSeriesHolders(view: View): SeriesHolder[] {
   const series = (column: string): string => (hasSeriesTable(view) ? `(SELECT name FROM backup_series WHERE ${column} = o.id)` : 'NULL');
   const common = 'o.id, p.name AS project, o.name, o.creation_date AS createdAt';
+  const buckets = `UNION ALL SELECT 'bucket', o.id, p.name, o.name, '${BUCKET_CREATED_AT}', s.name, ${series('storage_bucket_id')}
+    FROM storage_buckets o JOIN projects p ON p.id = o.project_id JOIN storage_pools s ON s.id = o.storage_pool_id`;
   const lastBackups = new Map<string, string[]>();
   for (const { kind, objectId, backup } of listBackupJobs(view))
     if (backup) lastBackups.set(`${kind}/${objectId}`, [...(lastBackups.get(`${kind}/${objectId}`) ?? []), backup]);
@@ -62,7 +66,7 @@ export function listSeriesHolders(view: View): SeriesHolder[] {
          FROM instances o JOIN projects p ON p.id = o.project_id
        UNION ALL SELECT 'volume', ${common}, s.name, ${series('storage_volume_id')}
          FROM storage_volumes o JOIN projects p ON p.id = o.project_id JOIN storage_pools s ON s.id = o.storage_pool_id WHERE o.type = 2
-       ORDER BY 1, 2`,
+       ${hasSeriesTable(view) ? buckets : ''} ORDER BY 1, 2`,
     )
     .map((row) => ({ ...row, lastBackups: lastBackups.get(`${row.kind}/${row.id}`) ?? [] }));
 }

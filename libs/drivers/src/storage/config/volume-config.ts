@@ -6,7 +6,7 @@ import { octalMode } from '@incus/api/values/file-mode.js';
 import { anything, isBool, isInt64, isSize, optional, type Check } from '@incus/api/values/value-checks.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import type { Config, PoolSpec, VolumeContent, VolumeSpec, VolumeType } from '../contract/specs.js';
-import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
+import { BACKUP_RULES, BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
 
 /** Configuration keys that every storage driver has, and how a driver's own are checked beside them. */
 export type Rules = Readonly<Record<string, Check>>;
@@ -32,6 +32,11 @@ const CUSTOM_RULES: Rules = {
 
 /** Of custom volumes that are disks. */
 const BLOCK_RULES: Rules = { 'security.shared': optional(isBool) };
+
+export const BUCKET_RULES: Rules = {
+  size: optional(isSize),
+  ...Object.fromEntries(BUCKET_BACKUP_KEYS.map((key) => [key, BACKUP_RULES[key]])),
+};
 
 /** What a pool may preset for its volumes, without the prefix `volume.`. */
 const PRESET_RULES: Rules = { ...SNAPSHOT_RULES, ...CUSTOM_RULES, ...BLOCK_RULES, ...BACKUP_RULES };
@@ -70,7 +75,7 @@ export function validatePoolConfig(config: Config, driverRules: Rules = {}): voi
 }
 
 function volumeRules(type: VolumeType, content: VolumeContent, driverRules: Rules): Rules {
-  if (type === 'bucket') return { size: optional(isSize), ...driverRules };
+  if (type === 'bucket') return { ...BUCKET_RULES, ...driverRules };
   const custom = { filesystem: CUSTOM_RULES, block: BLOCK_RULES, iso: {} }[content];
   return {
     ...SNAPSHOT_RULES,
