@@ -178,6 +178,8 @@ test('paths that are too long for restic are named, and fail neither the backup 
   execFileSync('bash', ['-c', deep, root], { stdio: 'ignore' });
   try {
     expect(said('backup create r db')).toContain('their paths are too long: "/rootfs/root/ddd');
+    incus.ok('config set db backups.schedule=@yearly');
+    expect(incus.ok('query /1.0/x-health')).toMatch(/The last backup of instance .{6} is not complete/);
     incus.ok('backup restore r db deep');
     expect(readFileSync(inPool('containers/deep/rootfs/root/note'), 'utf8')).toBe('later\n');
     incus.ok('delete deep');

@@ -35,13 +35,16 @@ test('a new server takes the place of a lost one, from its repository and passwo
   ok('backup create offsite web');
   ok('config set web user.set=later');
   ok('backup create offsite --server');
+  const before = new Date().toISOString();
+  ok('exec web -- sh -c', 'echo ransom >/root/note');
+  for (const what of ['web', '--server']) ok(`backup create offsite ${what}`);
   const writer = ok('backup repository get offsite volatile.writer');
   ok('stop web --force');
   await server.discard();
 
   server = await TestDaemon.start({ name: 'new' });
   ok(OPEN_REPOSITORY);
-  ok('backup recover server offsite');
+  ok(`backup recover server offsite --at ${before}`);
   await server.stop();
   await server.launch();
   expect(ok('list -f csv')).toBe('');
@@ -49,7 +52,7 @@ test('a new server takes the place of a lost one, from its repository and passwo
   expect(incus('backup recover data')).toMatchObject({
     status: 1,
     stderr: expect.stringMatching(
-      /Images.*\n {2}default\/\w+ tiny\n.*no backup.*\n {2}instance default\/forgotten\nError: Not everything is back.*\n$/,
+      /Images.*\n {2}default\/\w+ tiny\n.*pruning is off.*\n.*no backup.*\n {2}instance default\/forgotten\nError: Not everything is back.*\n$/,
     ),
   });
 
@@ -58,6 +61,7 @@ test('a new server takes the place of a lost one, from its repository and passwo
   expect(ok('exec web -- cat /root/note')).toBe('root\n');
   expect(ok('config get user.site')).toBe('north\n');
   expect(ok('backup repository get offsite volatile.writer')).toBe(writer);
+  expect(ok('backup repository get offsite prune.schedule')).toBe('@never\n');
   expect(ok('image list -f csv')).toBe('');
   expect(incus('backup recover data').stderr).toContain('No recovery is in progress');
 }, 180_000);

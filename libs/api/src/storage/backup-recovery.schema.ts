@@ -1,6 +1,11 @@
-import { configMap, list, struct, text } from '../values/go-json.schema.js';
+import { configMap, list, optionalTimestamp, struct, text } from '../values/go-json.schema.js';
 import type { BackupRecoveryPost, RecoveryItemPut, RecoveryPlanPost } from './backup-recovery.js';
 
-export const BackupRecoveryPostSchema = struct<BackupRecoveryPost>({ repository: text, backup: text, member: text });
+export const BackupRecoveryPostSchema = struct<BackupRecoveryPost>({
+  repository: text,
+  backup: text,
+  member: text,
+  until: optionalTimestamp,
+});
 export const RecoveryPlanPostSchema = struct<RecoveryPlanPost>({ moves: configMap, skipped_repositories: list(text) });
 export const RecoveryItemPutSchema = struct<RecoveryItemPut>({ state: text });

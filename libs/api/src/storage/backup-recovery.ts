@@ -15,6 +15,8 @@ export interface BackupRecoveryPost {
   backup: string;
   /** The cluster member that this server becomes. Empty: the one with its host name. */
   member: string;
+  /** RFC 3339. Instances and volumes get their latest backup up to this time. Null: their latest. */
+  until?: string | null;
 }
 
 export interface RecoveryNotices {

@@ -43,6 +43,8 @@ export interface Successor {
   readonly pools: readonly Pick<StoragePoolRecord, 'name' | 'driver' | 'config'>[];
   /** How it has reached the repository of this name. */
   readonly repository: { readonly name: string; readonly url: string; readonly config: ConfigMap; readonly secrets: ConfigMap };
+  /** The database is not the latest, so its rules may keep less than the lost servers did. */
+  readonly endsPruning: boolean;
 }
 
 /** What was on the lost disks or under way on the lost members, and tokens for one use, which may have been used since. */
@@ -53,6 +55,8 @@ const EMPTIED = [
   // The lost servers may have pruned since their database was backed up.
   'backup_records',
 ];
+
+const NO_PRUNING = JSON.stringify({ 'prune.schedule': '@never' });
 
 /** Leaves in the file only what the successor has, and records the rest as `items`. */
 export function prepareForSuccessor(path: string, successor: Successor, items: readonly RecoveryContent[]): void {
@@ -71,6 +75,7 @@ export function prepareForSuccessor(path: string, successor: Successor, items: r
         'UPDATE backup_repositories SET url = ?, config = json_patch(config, ?), secrets = ? WHERE name = ?',
         ...[repository.url, JSON.stringify(repository.config), JSON.stringify(repository.secrets), repository.name],
       );
+      if (successor.endsPruning) connection.run('UPDATE backup_repositories SET config = json_patch(config, ?)', NO_PRUNING);
       for (const item of items) insertRecoveryItem(connection, item);
     })(),
   );

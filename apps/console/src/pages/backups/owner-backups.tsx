@@ -110,7 +110,7 @@ function BackUp({ owner, repository }: { readonly owner: BackupOwner; readonly r
       command={incus('backup', 'create', repository, subjectWord(owner), full && '--full', flag('target', target), projectFlag(project))}
       onSubmit={(onProgress) => request('POST', repositoryUrl(repository, '/backups', { project, target }), body, { onProgress })}
     >
-      <p className="muted">The backup does not hold {owner.type === 'custom' ? 'its snapshots' : 'its snapshots or its custom volumes'}.</p>
+      <p className="muted">The backup does not hold {lacking(owner)}.</p>
       <Checkbox
         label="Read all data"
         hint="Otherwise only what has changed since the last backup is read."
@@ -120,3 +120,8 @@ function BackUp({ owner, repository }: { readonly owner: BackupOwner; readonly r
     </FormDialog>
   );
 }
+
+const lacking = ({ type, config }: BackupOwner): string =>
+  type === 'custom' || config['backups.volumes'] === 'attached'
+    ? 'its snapshots'
+    : 'its snapshots, or custom volumes that are not dependent';

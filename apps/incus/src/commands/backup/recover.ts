@@ -11,6 +11,7 @@ import { checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.j
 import { RECOVERY_URL, RecoveryRun } from './recovery-run.js';
 import { EXTENSION, REPOSITORY } from './repository-kind.js';
 import { shortId } from './subject.js';
+import { endOfTime } from '../../input/local-time.js';
 
 const server = command({
   name: 'server',
@@ -19,6 +20,7 @@ const server = command({
   long: `Give a new, empty server the database and the certificate of the lost ones
 
 It takes effect when the daemon restarts. Of a cluster, the server becomes the first member; the others join it afterwards.
+The time of --at also holds for the instances and volumes that "incus backup recover data" restores.
 
 ${CHOICE_HELP}`,
   arity: [1, 1],
@@ -28,6 +30,9 @@ ${CHOICE_HELP}`,
     const repository = await locate(REPOSITORY, cli, args);
     const backup = await chooseBackup(repository, { type: 'server', name: '', pool: '' }, flags);
     const body: BackupRecoveryPost = { repository: repository.names[0]!, backup: backup.id, member: flags.as };
+    if (flags.at !== '') {
+      body.until = new Date(endOfTime(flags.at)).toISOString();
+    }
     const done = await runOperation(repository.client, Progress.timed(cli.quiet, 'Reading'), { method: 'POST', url: RECOVERY_URL, body });
     if (cli.quiet) return;
     printLine(`Backup ${shortId(backup)} of ${localDate(backup.created_at)} is ready`);

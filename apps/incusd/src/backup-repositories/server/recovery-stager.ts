@@ -29,8 +29,10 @@ export class RecoveryStager {
 
   async begin(caller: Caller, post: BackupRecoveryPost): Promise<Operation> {
     this.successor.requireEmpty();
-    const { repository, restic, backup } = await this.catalog.find(caller, post.repository, post.backup);
+    const { repository, restic, contents, backup } = await this.catalog.find(caller, post.repository, post.backup);
     if (backup.type !== 'server') throw invalid(`Backup ${quote(post.backup)} is not a backup of the server`);
+    const isLatest = contents.backups.findLast(({ series }) => series === backup.series)?.id === backup.id;
+    const succession = { as: post.member, until: post.until ?? undefined, repository, isLatest };
     return this.operations.begin(caller, {
       description: 'Preparing the recovery of lost servers',
       project: '',
@@ -38,7 +40,7 @@ export class RecoveryStager {
       run: (operation, signal) =>
         this.stage(async (directory) => {
           await restoreVolume(restic, { snapshot: backup.id, directory, signal, onProgress: progressOf(operation).step('Restoring') });
-          const notices = await this.successor.prepare(caller, directory, post.member, repository);
+          const notices = await this.successor.prepare(caller, directory, succession);
           signal.throwIfAborted();
           operation.updateMetadata({ notices } satisfies RecoveryNotices);
         }),

@@ -80,6 +80,13 @@ test('an instance that has got the name of a renamed one does not get its backup
   expect([steps.map(({ name }) => name), gone]).toEqual([['api'], ['instance default/web']]);
 });
 
+test('a requested time holds for all that is restored', () => {
+  const recovery = { kind: 'recovery', backedUpAt: day(10), beganAt: day(20), until: day(12), notices: [] } as const;
+  const backups = [backup('a', 5), backup('a', 12), backup('a', 13), backup('b', 13), backup('late', 13)];
+  const { steps, lost: gone } = plan([lost('a'), lost('b')], backups, { recovery });
+  expect([steps.map((step) => step.backup?.id), gone]).toEqual([['a@12'], ['instance default/b']]);
+});
+
 test('volumes come first, then instances by their priority', () => {
   const start = (priority: number): Partial<LostObject> => ({ start: { priority, delaySeconds: 0 } });
   const objects = [lost('web', start(0)), lost('db', start(5)), lost('data', { kind: 'custom' })];

@@ -83,7 +83,7 @@ export function recoverySteps(facts: RecoveryFacts): {
       .map(({ step }) => step),
     lost,
     notices: [
-      ...section('These have no backup, and are lost:', lost),
+      ...section(`These have no backup${facts.recovery.until ? ` up to ${facts.recovery.until}` : ''}, and are lost:`, lost),
       ...section('These are newer than the backup of the server. They are restored, but not started:', unknown.map(labelOf)),
       ...section('These were deleted before the backup of the server. "incus backup restore" brings one back:', deleted),
     ],
@@ -96,16 +96,18 @@ const taken = ({ backup }: Wanted): string =>
 /** The latest complete set. Without one, the data of the root disk is better than none. */
 const latestOf = (backups: readonly FoundBackup[]): FoundBackup | undefined => backups.findLast(isComplete) ?? backups.at(-1);
 
-function match({ recovery, objects, backups }: RecoveryFacts): { wanted: Wanted[]; unknown: Wanted[]; deleted: string[] } {
+function match({ recovery, objects, backups: all }: RecoveryFacts): { wanted: Wanted[]; unknown: Wanted[]; deleted: string[] } {
+  const { until } = recovery;
+  const backups = all.filter(({ created_at: time }) => until === undefined || !isBefore(until, time));
   const isNewer = (backup: FoundBackup): boolean => isBefore(recovery.backedUpAt, backup.created_at);
   const bySeries = groupBy(backups, ({ series }) => series);
-  const claims = claimsOf(objects, backups);
+  const claims = claimsOf(objects, all);
   const claimants = groupBy(
-    [...claims.values()].flatMap(({ all }) => all),
+    [...claims.values()].flatMap((claim) => claim.all),
     (series) => series,
   );
   // The series of what was deleted before the backup of the server, or first backed up after it.
-  const others = [...bySeries].flatMap(([series, all]) => (claimants.has(series) ? [] : (latestOf(all) ?? [])));
+  const others = [...bySeries].flatMap(([series, own]) => (claimants.has(series) ? [] : (latestOf(own) ?? [])));
   const namesakes = groupBy(others.toSorted(byTime), (backup) => labelOf(namedOf(backup)));
   const wanted = objects.map((item): Wanted => {
     const isOfMember = ({ location }: FoundBackup): boolean => item.kind === 'instance' || item.member === '' || location === item.member;

@@ -28,6 +28,18 @@ function refuse(problems: readonly string[]): void {
   if (problems.length > 0) throw conflict(['This server cannot take the place of the lost ones:', ...problems].join('\n - '));
 }
 
+export interface Succession {
+  /** The member that this server becomes. Empty: the one with its host name. */
+  readonly as: string;
+  readonly until: string | undefined;
+  readonly repository: BackupRepositoryRecord;
+  /** The repository has no later backup of these servers. */
+  readonly isLatest: boolean;
+}
+
+const PRUNING_IS_OFF =
+  'Scheduled pruning is off, because this is not the latest backup of the server. Check backups.keep and server.keep, then set prune.schedule again';
+
 /** Prepares this server, and a downloaded backup, for the start at which it takes the place of the lost servers. */
 @Injectable()
 export class Successor {
@@ -50,7 +62,7 @@ export class Successor {
   }
 
   /** @param folder Has the files of the backup. @returns Lines for the operator. @throws Fault */
-  async prepare(caller: Caller, folder: string, as: string, repository: BackupRepositoryRecord): Promise<string[]> {
+  async prepare(caller: Caller, folder: string, { as, until, repository, isLatest }: Succession): Promise<string[]> {
     const file = join(folder, DATABASE_FILE);
     const manifest = parseManifest(await readFile(join(folder, MANIFEST_FILE), 'utf8'));
     const { certificate } = readExported(file);
@@ -79,10 +91,20 @@ export class Successor {
     const pools = this.presentPools().map((pool) => withLostKeys(pool, lost.pools));
     // The former writer stays, so that its backups go on expiring.
     const { [WRITER_KEY]: _writer, ...config } = repository.config;
-    prepareForSuccessor(file, { nodeId: self.id, address, pools, repository: { ...repository, config, name: manifest.repository } }, [
-      { kind: 'recovery', backedUpAt: manifest.createdAt, beganAt, notices: lost.notices },
-      ...lost.items,
-    ]);
+    prepareForSuccessor(
+      file,
+      { nodeId: self.id, address, pools, repository: { ...repository, config, name: manifest.repository }, endsPruning: !isLatest },
+      [
+        {
+          kind: 'recovery',
+          backedUpAt: manifest.createdAt,
+          beganAt,
+          until,
+          notices: [...lost.notices, ...(isLatest ? [] : [PRUNING_IS_OFF])],
+        },
+        ...lost.items,
+      ],
+    );
     const { authority = '', revocations = '' } = manifest.members.find(({ id }) => id === self.id) ?? manifest.members[0] ?? {};
     const givenUp = lost.nodes.flatMap(({ name, identity }) => (identity === undefined ? [] : [{ ...identity, name, givenUpAt: beganAt }]));
     const staged: StagedSuccessor = { content: this.store.readNow(contentMark), givenUp, authority, revocations };
@@ -97,6 +119,7 @@ export class Successor {
       `At the next start of the daemon, this server becomes ${becomes}. Then it trusts only the clients of the lost servers`,
       'Make sure that the lost servers are powered off, and run: systemctl restart incusd',
       ...(lost.hints.length === 0 ? [] : joining),
+      ...(until === undefined ? [] : [`Instances and volumes get their latest backup up to ${until}`]),
       'Last, run: incus backup recover data',
     ];
   }

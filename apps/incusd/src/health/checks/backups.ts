@@ -36,6 +36,7 @@ export const backups: Check = (facts) => {
       }),
     ),
     ...jobs.filter((job) => (hasFailed(job) || job.isOverdue) && !isOfDamage(job)).map((job) => ofJob(job, facts)),
+    ...jobs.filter(({ omission }) => omission).map(ofOmission),
     ...uncovered.map(ofUncovered),
   ];
 };
@@ -66,6 +67,16 @@ function ofJob(job: ScheduledJob, { nowMs, members }: ClusterFacts): Finding {
     ...common,
     message: `The ${title} (repository ${quote(job.repository)}) ${state}. ${last}${error === '' ? '' : `. Error: ${error}`}`,
     advice: isAway ? 'Its member is unreachable. Bring the member back: it then makes the backup by itself' : advice,
+    commands: [run],
+  };
+}
+
+function ofOmission(job: ScheduledJob): Finding {
+  const { title, url, run } = wordsOf(job);
+  return {
+    ...{ severity: 'warning', member: job.member, entity_url: url },
+    message: `The last ${title} is not complete. ${job.omission}`,
+    advice: 'Shorten these paths or delete the files, then back it up again',
     commands: [run],
   };
 }

@@ -7,6 +7,7 @@ import type { View } from '@incus/db/store/store.js';
 import { type JobPlan, listJobPlans, statusOf, typeOf } from '../../backup-repositories/jobs/job-plans.js';
 import { attachedVolumes, isInSet } from '../../backup-repositories/core/set-members.js';
 import { pastMs } from '@incus/base/clock.js';
+import { findSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 
 export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'project' | 'name'> {
   /** Of a custom volume or a bucket; otherwise empty. */
@@ -17,6 +18,8 @@ export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'p
   readonly problem: string;
   /** Of the last attempt. It stays while the next one runs. */
   readonly error: string;
+  /** Names the files that its last backup lacks. */
+  readonly omission?: string;
   readonly isOverdue: boolean;
   readonly succeededMs: number | undefined;
 }
@@ -43,7 +46,10 @@ export function backupFacts(view: View, nowMs: number, isClustered: boolean): Ba
   // A failed drill counts also if it was requested.
   const plans = listJobPlans(view).filter(({ schedule, kind, state }) => schedule !== '' || (kind === 'drill' && Boolean(state?.error)));
   return {
-    jobs: plans.map((plan) => jobOf(plan, nowMs, memberName)),
+    jobs: plans.map((plan) => ({
+      ...jobOf(plan, nowMs, memberName),
+      omission: (plan.kind !== 'drill' && plan.subject && findSeries(view, plan.subject)?.omission) || '',
+    })),
     repositories: listBackupRepositories(view).map(({ name, damage }) => ({ name, damage: damage?.text ?? '' })),
     uncovered: uncoveredVolumes(view, plans, memberName),
   };

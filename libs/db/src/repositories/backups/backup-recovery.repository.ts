@@ -12,6 +12,8 @@ export interface Recovery {
   /** The moment that the restored database shows. */
   readonly backedUpAt: string;
   readonly beganAt: string;
+  /** Later backups are not restored. */
+  readonly until?: string | undefined;
   /** Lines for the operator about what no backup has. */
   readonly notices: readonly string[];
 }
