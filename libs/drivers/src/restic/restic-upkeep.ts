@@ -7,7 +7,7 @@ import { eachLine, type Restic, type ResticRun } from './restic.js';
 import { failedBy, ResticFault } from './restic-complaints.js';
 import { inTime, LIST_BYTES_MAX, type SnapshotLabels } from './restic-snapshots.js';
 
-type Waiting = Pick<ResticRun, 'signal' | 'onLocked'>;
+type Waiting = Pick<ResticRun, 'signal' | 'onLocked' | 'prepare'>;
 
 /** Of hosts or snapshots in one command line. */
 const BATCH = 1_000;
@@ -84,6 +84,7 @@ export async function expiredSnapshots(
   return expired.flat();
 }
 
+/** @param run Its `prepare` runs before each attempt, and can call the removal off. */
 export async function forgetSnapshots(restic: Restic, ids: readonly string[], run: Waiting): Promise<void> {
   for (const batch of batchesOf(ids)) await forget(restic, batch, run);
 }

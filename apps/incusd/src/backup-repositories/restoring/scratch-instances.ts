@@ -50,9 +50,12 @@ export class ScratchInstances {
     }
   }
 
-  /** Deletes what a crash or a failure has left. */
+  /** Deletes what a crash or a failure has left. A user can protect one against deletion, which must not keep the others. */
   async sweep(): Promise<void> {
-    for (const name of (await ifPresent(readdir(this.folder))) ?? []) if (!this.underway.has(name)) await this.remove(name);
+    const failures: unknown[] = [];
+    for (const name of (await ifPresent(readdir(this.folder))) ?? [])
+      if (!this.underway.has(name)) await this.remove(name).catch((error: unknown) => failures.push(error));
+    if (failures.length > 0) throw failures[0];
   }
 
   private async remove(name: string): Promise<void> {

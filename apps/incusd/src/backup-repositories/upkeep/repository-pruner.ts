@@ -2,13 +2,16 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { keepRulesOf } from '@incus/api/values/keep-policy.js';
+import { listBackupJobs } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { shortBackupId } from '@incus/db/repositories/backups/backup-records.repository.js';
 import { changeIncomplete, findBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { listSeriesHolders, type SeriesKey } from '@incus/db/repositories/backups/backup-series.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
 import { expiredSnapshots, forgetSnapshots, prune } from '@incus/drivers/restic/restic-upkeep.js';
 import { StoreOf } from '../../store.port.js';
-import { BACKUP_TAG } from '../core/backup-labels.js';
-import { dropRecords } from '../core/backup-records.js';
+import { BACKUP_TAG, PROTECTION_TAG } from '../core/backup-labels.js';
+import { dropRecords, stepJobBack } from '../core/backup-records.js';
 import { isGiven } from '../core/backup-rights.js';
 import { knownContents, knownDrafts } from '../core/repository-contents.js';
 import { claimsOf, holdersOf } from '../core/series.js';
@@ -26,6 +29,8 @@ type Order = Pick<WorkOrder, 'repository' | 'restic' | 'signal'>;
 
 /** A draft of a different server is left alone for so long: its backup may be under way. */
 const FOREIGN_DRAFT_MS = 7 * 86_400_000;
+
+class NewProtection extends Error {}
 
 const keyOf = ({ kind, id }: SeriesKey): string => `${kind}/${id}`;
 
@@ -50,11 +55,7 @@ export class RepositoryPruner {
       await this.store.transaction(async (tx) =>
         changeIncomplete(tx, repository.name, (ids) => ids.filter((id) => !incomplete.includes(id))),
       );
-    const { backups } = await knownContents(restic, repository, signal);
-    const expired = await this.expiredIn(backups, order);
-    const ids = expired.map(({ id }) => id);
-    await dropRecords(this.store, repository.id, ids);
-    await forgetSnapshots(restic, [...ids, ...(await this.spentDrafts(backups, order))], run);
+    const expired = await this.forgetExpired(order);
     progress.say('Freeing space');
     await prune(restic, run);
     return expired;
@@ -64,6 +65,38 @@ export class RepositoryPruner {
   async expired(order: Order): Promise<RepositoryBackup[]> {
     await this.requirePrunable(order);
     return this.expiredIn((await knownContents(order.restic, order.repository, order.signal)).backups, order);
+  }
+
+  /** The wait for the exclusive lock may take hours, and a backup can be protected during it. Then it starts over. */
+  private async forgetExpired(order: WorkOrder): Promise<RepositoryBackup[]> {
+    const { repository, restic, progress, signal } = order;
+    const { snapshots, backups, usable } = await knownContents(restic, repository, signal);
+    const expired = await this.expiredIn(backups, order);
+    const ids = new Set(expired.map(({ id }) => id));
+    await dropRecords(this.store, repository.id, [...ids]);
+    // The last backup of a detached volume goes with its set.
+    const last = new Set(this.store.readNow(listBackupJobs).map(({ backup = '' }) => shortBackupId(backup)));
+    for (const { id, series } of expired.filter((one) => last.has(shortBackupId(one.id)))) {
+      const previous = usable.findLast((one) => one.series === series && !ids.has(one.id));
+      await stepJobBack(this.store, repository.id, id, previous);
+    }
+    const known = new Set(snapshots.map(({ id }) => id));
+    const prepare = async () => {
+      const marks = ids.size === 0 ? [] : await listSnapshots(restic, [PROTECTION_TAG], signal);
+      if (marks.some(({ id }) => !known.has(id))) throw new NewProtection();
+      return {};
+    };
+    try {
+      await forgetSnapshots(restic, [...ids, ...(await this.spentDrafts(backups, order))], {
+        signal,
+        onLocked: progress.onLocked,
+        prepare,
+      });
+      return expired;
+    } catch (error) {
+      if (error instanceof NewProtection) return this.forgetExpired(order);
+      throw error;
+    }
   }
 
   private async requirePrunable({ repository, restic }: Order): Promise<void> {
