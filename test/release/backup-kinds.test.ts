@@ -89,12 +89,18 @@ testIf(machinesAreUsable(), 'needs root and QEMU on x86_64')(
     incus.ok('config device add bare disk disk pool=dir source=bare-disk dependent=true');
     const disk = (): string => inPool('dir', 'custom', 'default_bare-disk', 'root.img');
     writeFileSync(disk(), 'before', { flag: 'r+' });
+    incus.ok('storage volume create dir bare-files');
+    incus.ok('config device add bare files disk pool=dir source=bare-files path=/files dependent=true');
+    const file = inPool('dir', 'custom', 'default_bare-files', 'note');
+    writeFileSync(file, 'before');
     incus.ok('start bare');
     incus.ok('backup create offsite bare');
     incus.ok('stop --force bare');
     writeFileSync(disk(), 'later!', { flag: 'r+' });
+    writeFileSync(file, 'later');
     incus.ok('backup restore offsite bare --in-place');
     expect(readFileSync(disk()).toString('latin1', 0, 6)).toBe('before');
+    expect(readFileSync(file, 'utf8')).toBe('before');
     const { status, stderr } = incus.daemon.incus(['backup', 'drill', 'offsite', 'bare'], { client: 'ours', timeoutMs: 400_000 });
     expect([status, stderr]).toEqual([1, expect.stringContaining('has no operating system')]);
     incus.ok('delete bare');
