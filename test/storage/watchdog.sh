@@ -18,7 +18,7 @@ eventually() {
 }
 resets() { [ "$(dmesg | grep -c 'Reboot ignored')" = "$1" ]; }
 is() { [ "$(</sys/class/watchdog/watchdog0/state)" = "$1" ]; }
-warns() { incus warning list --format yaml | grep -q -- "$1"; }
+warns() { incus warning list --format json | grep -q -- "$1"; }
 promises() { incus admin sql global 'SELECT lease_ms FROM nodes_leases' | grep -q "$1"; }
 fence() { cut -d ' ' -f 1 "$INCUS_DIR/run/fence"; }
 # Longer than the watchdog's timeout.
