@@ -39,7 +39,9 @@ export function ordersOf(attempts: readonly Attempt[]): Step[][] {
 
 /** Whether a command had to succeed, before and after the others. */
 export function wasDue(state: State, step: Step, others: readonly Step[], seen: World): boolean {
-  return [state, predict(state, others, seen)].every(
+  const after = predict(state, others, seen);
+  // The prediction leaves open what the devices of a copy lead to.
+  return [state, after instanceof Impossible ? after : { ...after, world: seen }].every(
     (before) =>
       !(before instanceof Impossible || predict(before, [step], seen) instanceof Impossible || step.mayFail?.(before.world) === true),
   );

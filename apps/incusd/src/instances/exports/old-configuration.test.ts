@@ -153,6 +153,15 @@ test('a restore neither rolls back nor keeps a new dependent volume that has the
   expect(readFileSync(file, 'utf8')).toBe('new');
 });
 
+test('an import is not refused because the name of its volume leads to a block volume', async () => {
+  await must('POST', VOLUMES, { name: 'kind' });
+  await createWithSnapshot('files', { data: disk('kind') });
+  const file = await exportAndDelete('files');
+  await must('POST', 'projects', { name: 'blocks', config: { 'features.profiles': 'false' } });
+  await must('POST', `${VOLUMES}?project=blocks`, { name: 'kind', content_type: 'block' });
+  expect(await importAs('files', file, 'blocks')).toEqual({ error: '', warning: expect.stringContaining('out of reach') });
+});
+
 test('the restrictions of a project apply to a missing network', async () => {
   await network('secret');
   await createWithSnapshot('user', { eth0: { type: 'nic', network: 'secret' } });

@@ -54,7 +54,8 @@ export function requireVolumes(view: View, changes: readonly Change<JudgedInstan
       if (volume === undefined && mayBeMissing && !isDependentDisk(disk)) continue;
       try {
         if (volume === undefined) throw unreached(volumes, after, disk);
-        requireSuitable(volume, after, disk);
+        const problem = unsuitability(volume, after.type, disk);
+        if (problem !== undefined) throw invalid(problem);
         const owner = ownerOf(volume);
         if (owner === undefined ? isDependentDisk(disk) && hasRival(volume, after) : owner !== before?.id)
           throw invalid(`Cannot add dependent custom storage volume ${quote(volume.name)} to more than one instance`);
@@ -86,14 +87,13 @@ export function unreached(volumes: DiskVolumes, owner: DiskOwner, disk: ConfigMa
   );
 }
 
-function requireSuitable({ contentType }: StorageVolumeRecord, { type }: JudgedInstance, disk: ConfigMap): void {
-  if (contentType === 'filesystem') {
-    // For containers, the validation of devices refuses it, except where an earlier version stored it.
-    if (!disk['path'] && type !== 'container') throw invalid('Custom filesystem volumes require a path to be defined');
-    return;
-  }
+/** Why an instance of this type cannot use the volume for the disk. */
+export function unsuitability({ contentType }: StorageVolumeRecord, type: string, disk: ConfigMap): string | undefined {
+  // For containers, the validation of devices refuses a missing path, except where an earlier version stored it.
+  if (contentType === 'filesystem')
+    return !disk['path'] && type !== 'container' ? 'Custom filesystem volumes require a path to be defined' : undefined;
   const what = contentType === 'iso' ? 'ISO' : 'block';
-  if (type === 'container') throw invalid(`Custom ${what} volumes cannot be used on containers`);
-  if (disk['path']) throw invalid(`Custom ${what} volumes cannot have a path defined`);
-  if (disk['source']?.includes('/') === true) throw invalid(`Custom ${what} volumes have no directories that could be attached`);
+  if (type === 'container') return `Custom ${what} volumes cannot be used on containers`;
+  if (disk['path']) return `Custom ${what} volumes cannot have a path defined`;
+  return disk['source']?.includes('/') === true ? `Custom ${what} volumes have no directories that could be attached` : undefined;
 }
