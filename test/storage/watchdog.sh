@@ -47,6 +47,13 @@ echo 'passed: a dead fence resets the host'
 
 start_daemon
 eventually is active
+kill -STOP "$daemon"
+kill "$(fence)"
+eventually is inactive
+kill -CONT "$daemon"
+eventually is active
+echo 'passed: SIGTERM turns it off, and the next fence turns it on'
+
 incus admin shutdown
 wait "$daemon"
 is inactive

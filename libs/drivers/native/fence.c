@@ -195,6 +195,13 @@ static void insist(void)
 	sched_setscheduler(0, SCHED_RR, &priority);
 }
 
+static volatile sig_atomic_t is_terminated;
+
+static void terminate(int number)
+{
+	is_terminated = number;
+}
+
 int command_fence(int argc, char **argv)
 {
 	const struct timespec pause = { .tv_nsec = LOOK_EVERY_NS };
@@ -209,10 +216,16 @@ int command_fence(int argc, char **argv)
 	if (!take_place(argv[2]))
 		return 0;
 	insist();
+	signal(SIGTERM, terminate);
 	for (;;) {
 		enum lease lease = lease_read(argv[2], &deadline, epoch);
 		long long ahead_now = now_ns(CLOCK_BOOTTIME) - now_ns(CLOCK_MONOTONIC);
 
+		/* The host shuts down without its daemon. A reset must not cut that short, and without one nothing may run on. */
+		if (is_terminated && watchdog_is_armed())
+			end_all(argv[2]);
+		if (is_terminated)
+			lease = LEASE_NONE;
 		watchdog_serve(argv[2], lease != LEASE_NONE);
 		if (lease == LEASE_NONE)
 			return 0;

@@ -100,6 +100,7 @@ struct sockaddr_un supervisor_address(int run_dir);
 
 /* watchdog.c: call it several times a second. Without `is_wanted` it turns the watchdog off. */
 void watchdog_serve(const char *run_dir, bool is_wanted);
+bool watchdog_is_armed(void);
 
 /* fence.c: whether the start of an instance may go on, or it may be another member's by now. */
 bool may_start(const char *run_dir, const char *key);

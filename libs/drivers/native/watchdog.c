@@ -75,7 +75,9 @@ static void arm(const char *run_dir)
 		device = -1;
 		return;
 	}
-	if ((info.options & WDIOF_MAGICCLOSE) == 0)
+	if ((info.options & WDIOF_ALARMONLY) != 0)
+		tell(run_dir, "it only raises an alarm", "");
+	else if ((info.options & WDIOF_MAGICCLOSE) == 0)
 		tell(run_dir, "its driver stops the timer when the process dies", "");
 	else if (ioctl(device, WDIOC_SETTIMEOUT, &timeout) < 0)
 		tell(run_dir, "cannot set its timeout: ", strerror(errno));
@@ -86,6 +88,11 @@ static void arm(const char *run_dir)
 		return;
 	}
 	disarm();
+}
+
+bool watchdog_is_armed(void)
+{
+	return device >= 0;
 }
 
 void watchdog_serve(const char *run_dir, bool is_wanted)

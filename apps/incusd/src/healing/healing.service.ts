@@ -29,6 +29,7 @@ export class HealingService {
   /** Fences and when they were certainly there, by token; milliseconds of `performance.now`, as all times here. */
   private readonly fencedSince = new Map<string, number>();
   private readonly nextTry = new Map<string, number>();
+  private unwatch: (() => void) | undefined;
   private readonly loop = new Loop(
     () => this.round(),
     (err) => this.log.warn({ err }, 'could not heal the cluster; retrying'),
@@ -43,10 +44,24 @@ export class HealingService {
 
   start(): void {
     this.loop.every(rounds(this.store, ROUND_MS));
+    this.unwatch = this.store.watch(({ changes }) => {
+      for (const { table, before, after } of changes)
+        if (table === 'nodes_fences' && after === undefined) this.welcome(Number(before?.['node_id']));
+    });
   }
 
   async stop(): Promise<void> {
+    this.unwatch?.();
     await this.loop.stop();
+  }
+
+  /** The member has lifted its fence. */
+  private welcome(nodeId: number): void {
+    const node = this.peers.find(nodeId);
+    if (node?.state !== 'created' || this.store.log.status().role !== 'leader') return;
+    this.healing
+      .startTaken(node)
+      .catch((err: unknown) => this.log.warn({ err, member: node.name }, 'could not start what healing has taken'));
   }
 
   private async round(): Promise<void> {

@@ -50,6 +50,14 @@ export class MemberHealing {
     return isComplete;
   }
 
+  /** For a member that is back, so that no further attempt to heal follows. */
+  async startTaken(node: NodeRecord): Promise<void> {
+    const due = (await this.notStarted(node)).filter(({ id, ranBefore }) => ranBefore && !this.starting.has(id));
+    if (due.length === 0) return;
+    const run = (operation: Operation, signal: AbortSignal): Promise<void> => this.startAll(operation, due, signal);
+    await this.operations.begin(undefined, { description: 'Healing cluster', project: '', run }).done;
+  }
+
   /** Where the member's instances on shared pools go if it is lost now. */
   async planShared(node: NodeRecord): Promise<readonly InstancePlan[]> {
     const shared = this.store.readNow((view) => sharedInstances(view, node.id));
@@ -67,8 +75,7 @@ export class MemberHealing {
     const shared = await this.takeShared(node, fence);
     // An instance that has failed over twice may still have its first member as its origin.
     const taken = instances.filter(({ id }) => copies.taken.has(id) || shared.taken.has(id));
-    // Those that an earlier attempt or leader had taken and not started.
-    const earlier = (await this.instances.from(node)).filter(({ isRunning, location }) => !isRunning && this.isInService(location));
+    const earlier = await this.notStarted(node);
     const due = [...new Map([...taken, ...earlier].map((one) => [one.id, one])).values()].filter(({ ranBefore }) => ranBefore);
     const fresh = due.filter(({ id }) => !this.starting.has(id));
     await this.startAll(operation, fresh, signal);
@@ -126,6 +133,11 @@ export class MemberHealing {
     const results = await this.runner.run(undefined, plans, { progress, finished: (all) => forget(all.slice(-1)) }, signal);
     const failed = results.filter(({ result }) => result === 'failed');
     if (failed.length > 0) throw new Fault('internal', `Not started: ${failed.map(({ name, reason }) => `${name}: ${reason}`).join('; ')}`);
+  }
+
+  /** Those that an earlier attempt or leader had taken, and that do not run. */
+  private async notStarted(node: NodeRecord): Promise<MovableInstance[]> {
+    return (await this.instances.from(node)).filter(({ isRunning, location }) => !isRunning && this.isInService(location));
   }
 
   private isInService(member: string): boolean {

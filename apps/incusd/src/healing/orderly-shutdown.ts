@@ -72,8 +72,12 @@ export class OrderlyShutdown {
   }
 
   private async sendLast({ id }: InstanceRecord, target: NodeRecord, signal: AbortSignal): Promise<void> {
-    await within(CLUSTER_MS, this.runtime.untilFree(id));
-    const wasStopped = !this.runtime.isRunning(id);
+    // No start begins any more, so an instance that is stopped and idle now stays so.
+    const isIdle = await within(
+      CLUSTER_MS,
+      this.runtime.untilFree(id).then(() => true),
+    );
+    const wasStopped = isIdle === true && !this.runtime.isRunning(id);
     const mark = await this.updates.update(id, target, { signal });
     if (wasStopped && this.isRecorded) await this.store.transaction(async (tx) => addFinalMark(tx, this.thisMember.id, mark));
   }

@@ -19,6 +19,7 @@ const HEALTH_MS = 1_800_000;
 /** A shutdown may kill the command that began it. */
 const FAILURE_MS = 5_000;
 const NO_COMMAND = 'It has no reboot command. Set INCUS_REBOOT_COMMAND in the environment of its daemon';
+const RESUMED = 'An interrupted evacuation or restore has not ended';
 const STAYS_EVACUATED = 'The member stays evacuated until you run "incus cluster restore"';
 
 const isTransient = (error: unknown): boolean => error instanceof Fault && ['unavailable', 'unknown-outcome'].includes(error.kind);
@@ -87,19 +88,20 @@ export class OwnReboot {
       case 'asked':
         return this.change(own, this.steps.hasCommand ? { status: 'waiting' } : { status: 'failed', message: NO_COMMAND });
       case 'waiting': {
-        const isNext = rows.find(({ status }) => status !== 'done') === own && rows.every(({ status }) => !/asked|failed/.test(status));
+        const isNext = rows.find(({ status }) => status !== 'done') === own && rows.every(({ status }) => status !== 'asked');
         return isNext && (await this.isReady(own, this.readiness.beforeLeaving())) && this.change(own, { status: 'evacuating' });
       }
       case 'evacuating':
-        if (!(await this.steps.change('evacuate'))) return this.loop.after(LOOK_MS);
+        if (!(await this.steps.change('evacuate'))) return this.isReady(own, RESUMED);
         return (await this.isReady(own, this.readiness.beforeLeaving())) && this.reboot(own);
       case 'rebooting':
         return own.hostBoot === bootId() ? this.awaitShutdown(own) : this.change(own, { status: 'restoring' });
       case 'restoring':
         if (!(await this.isReady(own, this.readiness.afterReturn()))) return undefined;
-        return (await this.steps.change('restore')) ? this.change(own, { status: 'done' }) : this.loop.after(LOOK_MS);
+        return (await this.steps.change('restore')) ? this.change(own, { status: 'done' }) : this.isReady(own, RESUMED);
       case 'done':
       case 'failed':
+      case 'cancelled':
         return undefined;
       default:
         return unreachable(own.status, 'status of a reboot');

@@ -2,7 +2,13 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { MemberReboot } from '@incus/api/cluster/reboot.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { changeReboot, listReboots, type RebootRecord, replaceReboots } from '@incus/db/repositories/cluster/nodes-reboots.repository.js';
+import {
+  cancelPendingReboots,
+  changeReboot,
+  listReboots,
+  type RebootRecord,
+  replaceReboots,
+} from '@incus/db/repositories/cluster/nodes-reboots.repository.js';
 import { getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MembersService } from '../cluster/members/members.service.js';
@@ -11,10 +17,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 
 const hasBegun = ({ status }: RebootRecord): boolean => ['evacuating', 'rebooting', 'restoring'].includes(status);
-const isPending = ({ status }: RebootRecord): boolean => status === 'asked' || status === 'waiting';
-
-const isUnderway = (rows: readonly RebootRecord[]): boolean =>
-  rows.some(hasBegun) || (rows.some(isPending) && !rows.some(({ status }) => status === 'failed'));
+const isUnderway = (rows: readonly RebootRecord[]): boolean => rows.some(({ status }) => !['done', 'failed', 'cancelled'].includes(status));
 
 /** `/1.0/x-reboot`. It only writes the list: `OwnReboot` of each member does the work. */
 @Injectable()
@@ -56,9 +59,9 @@ export class RebootsService {
     await this.store.transaction(async (tx) => {
       const rows = listReboots(tx);
       if (!isUnderway(rows)) throw invalid('No rolling reboot is running');
+      cancelPendingReboots(tx);
       for (const row of rows) {
-        if (isPending(row)) changeReboot(tx, row, { status: 'failed', message: 'Cancelled' });
-        else if (hasBegun(row) && isAway(row))
+        if (hasBegun(row) && isAway(row))
           changeReboot(tx, row, { status: 'failed', message: `Cancelled. Run "incus cluster restore ${row.member}" when it is back` });
       }
     });

@@ -11,8 +11,9 @@
 /**
  * - `asked`: the member has not confirmed yet that it has a reboot command.
  * - `waiting`: for the members before it, and for a healthy cluster.
+ * - `cancelled`: on request, or because a different member has failed.
  */
-export type RebootStatus = 'asked' | 'waiting' | 'evacuating' | 'rebooting' | 'restoring' | 'done' | 'failed';
+export type RebootStatus = 'asked' | 'waiting' | 'evacuating' | 'rebooting' | 'restoring' | 'done' | 'failed' | 'cancelled';
 
 export interface MemberReboot {
   member: string;

@@ -70,8 +70,10 @@ async function follow(client: IncusClient, timeoutMs: number, say: (line: string
     }
     if (rows.every(({ status }) => status === 'done')) return;
     const failed = rows.find(({ status }) => status === 'failed');
-    if (failed !== undefined && !rows.some(({ status }) => /^(evacuating|rebooting|restoring)$/.test(status)))
-      throw new Error(`The reboot stopped at member ${quoted(failed.member)}: ${failed.message}`);
+    if (rows.every(({ status }) => /^(done|failed|cancelled)$/.test(status)))
+      throw new Error(
+        failed === undefined ? 'The reboot was cancelled' : `The reboot stopped at member ${quoted(failed.member)}: ${failed.message}`,
+      );
   }
   throw new Error(`The reboot has made no progress for ${timeoutMs / 1000} s${silence}. It continues unless you cancel it with --cancel`);
 }

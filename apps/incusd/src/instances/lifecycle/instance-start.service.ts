@@ -35,7 +35,7 @@ export class InstanceStartService {
     if (this.runtime.isFrozen(given.id)) return this.freezer.unfreeze(caller, given);
     this.checks.requireStartable(given);
     const { instance, spec } = await this.prepare(given.id, leaseEpoch, options);
-    const handle = await this.guest.boot(caller, instance, spec, signal, options);
+    const handle = await this.records.whileBooting(instance, () => this.guest.boot(caller, instance, spec, signal, options));
     await this.records.recordStart(caller, instance, options.event ?? 'instance-started', isBoot(options), spec);
     this.problems.reportStart(instance, handle);
   }

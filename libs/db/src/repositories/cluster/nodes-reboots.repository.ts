@@ -1,4 +1,4 @@
-/** The members of the running or the last rolling reboot. After its creation, each member changes only its own row. */
+/** The members of the running or the last rolling reboot. Each member advances only its own row. */
 import type { MemberReboot } from '@incus/api/cluster/reboot.js';
 import type { Tx, View } from '../../store/store.js';
 
@@ -21,7 +21,10 @@ export function replaceReboots(tx: Tx, nodeIds: readonly number[]): void {
   for (const [position, nodeId] of nodeIds.entries()) tx.run(sql, tx.nextId('nodes_reboots'), nodeId, position);
 }
 
-/** @returns False if the row has been deleted, or has a different status by now. */
+export const cancelPendingReboots = (tx: Tx): void =>
+  void tx.run("UPDATE nodes_reboots SET state = 'cancelled', message = '' WHERE state IN ('asked', 'waiting')");
+
+/** A failure cancels the rest. @returns False if the row has been deleted, or has a different status by now. */
 export function changeReboot(
   tx: Tx,
   before: RebootRecord,
@@ -30,5 +33,6 @@ export function changeReboot(
   const { status, hostBoot, message } = { ...before, message: '', ...changes };
   if (tx.get('SELECT 1 FROM nodes_reboots WHERE id = ? AND state = ?', before.id, before.status) === undefined) return false;
   tx.run('UPDATE nodes_reboots SET state = ?, host_boot = ?, message = ? WHERE id = ?', status, hostBoot, message, before.id);
+  if (status === 'failed') cancelPendingReboots(tx);
   return true;
 }

@@ -9,7 +9,7 @@ import { replaceDevices } from '../core/config-rows.js';
 import { findInstanceById, type InstanceRecord, setInstanceStateful } from '../instances/instances.repository.js';
 import { type FenceRecord, findLeaseMs, takeInstance } from '../cluster/nodes-leases.repository.js';
 import { findNodeById } from '../cluster/nodes.repository.js';
-import { deleteLeft, describeLeft } from './left-snapshots.js';
+import { deleteLeft, describeLeft, insertLeft } from './left-snapshots.js';
 import {
   changeReplica,
   DIVERGED_MARK,
@@ -30,6 +30,7 @@ import {
   volumeObstacle,
 } from './replication-plans.js';
 import { findStorageVolume } from '../storage/storage-volume-rows.js';
+import { findVolumeSnapshot } from '../storage/storage-volume-snapshots.repository.js';
 import { findVolumeById } from '../storage/storage-volumes.repository.js';
 
 export interface FailoverRecord {
@@ -128,7 +129,7 @@ const leftVolumes = ({ replicas }: ReplicationPlan): CompleteCopy[] =>
  * For a member that the same transaction removes from the cluster. No fence is needed, because nothing starts the instance. It loses the
  * disks of the missing volumes.
  */
-export function inheritCopy(tx: Tx, given: Omit<Switch, 'toNodeId'>, { copy, missing }: Inheritance): Promise<FailoverRecord> {
+export async function inheritCopy(tx: Tx, given: Omit<Switch, 'toNodeId'>, { copy, missing }: Inheritance): Promise<FailoverRecord> {
   const { instance } = given.plan;
   const volumes = given.plan.volumes.filter((volume) => !missing.includes(volume));
   const change = { ...given, plan: { ...given.plan, volumes }, toNodeId: copy.nodeId };
@@ -136,7 +137,14 @@ export function inheritCopy(tx: Tx, given: Omit<Switch, 'toNodeId'>, { copy, mis
   tx.run('DELETE FROM instances_moves WHERE instance_id = ?', instance.id);
   tx.run('UPDATE instances SET node_id = ? WHERE id = ?', change.toNodeId, instance.id);
   tx.run('UPDATE storage_volumes SET node_id = ? WHERE id = ?', change.toNodeId, volumes[0]?.id ?? null);
-  return takeCopy(tx, change, copy, Date.parse(change.at));
+  const failover = await takeCopy(tx, change, copy, Date.parse(change.at));
+  const inherited = findInstanceById(tx, instance.id) ?? instance;
+  // What the instance has left on a former member includes the snapshots that its copy lacked then.
+  for (const volume of copy.volumes.filter((one) => volumes.some(({ id }) => id === one.id)))
+    for (const { id, name, left } of volume.snapshots)
+      if (left !== undefined)
+        await insertLeft(tx, inherited, left, findVolumeSnapshot(tx, volume.id, name) === undefined ? name : `${name}-${id}`, id);
+  return failover;
 }
 
 /** A device of the instance itself takes the place of each disk of these volumes, because a profile may have the disk as well. */

@@ -92,6 +92,15 @@ scenario(
   },
 );
 
+scenario('an instance that falls back to a former member gets the snapshots that it had left there', async (tx) => {
+  copy(tx);
+  await snapshot(tx, 'late');
+  const before = planOf(tx).volumes[1]?.snapshots;
+  await failOver(tx, fenceA(tx), toB(tx));
+  await inheritCopy(tx, toB(tx), findInheritance(tx, planOf(tx)) as Inheritance);
+  expect(planOf(tx)).toMatchObject({ instance: { location: 'a' }, volumes: [{}, { snapshots: before }] });
+});
+
 scenario('a failover needs the fence', async (tx) => {
   copy(tx);
   const fence = fenceA(tx);

@@ -29,14 +29,18 @@ export async function deleteLeft(tx: Tx, volumeSnapshotId: number, { ofInstance 
   if (row !== undefined) await deleteInstanceSnapshot(tx, row.id);
 }
 
-/** Its disks follow the renames since the failover, and are marked if their volume is gone or out of reach. */
+/**
+ * Its disks follow the renames since the failover, and are marked if their volume is gone or out of reach.
+ * @param formerId For data that is still labelled with it. IDs are never reused.
+ */
 export async function insertLeft(
   tx: Tx,
   instance: InstanceRecord,
   { ofVolume, ofInstance, disks }: LeftSnapshot,
   name: string,
+  formerId?: number,
 ): Promise<void> {
-  await insertRescuedVolumeSnapshot(tx, { ...ofVolume, name });
+  await insertRescuedVolumeSnapshot(tx, { ...ofVolume, name }, formerId);
   if (ofInstance === undefined) return;
   const volumes = new DiskVolumes(tx);
   const followed = volumeDisks(ofInstance.devices).flatMap(([device, disk]) => {

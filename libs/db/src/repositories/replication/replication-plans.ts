@@ -5,7 +5,7 @@ import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { View } from '../../store/store.js';
 import { unknownEntry } from '../admission/replication-rules.js';
-import { holdersOf, volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
+import { DiskVolumes, holdersOf, volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
 import { findInstanceById, type InstanceRecord } from '../instances/instances.repository.js';
 import { listServers, type NodeRecord } from '../cluster/nodes.repository.js';
 import { findFinalMarks } from '../cluster/nodes-shutdowns.repository.js';
@@ -95,6 +95,13 @@ export const volumeObstacle = (view: View, plan: ReplicationPlan, nodeId?: numbe
 /** The same for a failover, which takes a volume from a stopped instance. That one cannot start while its member is cut off. */
 export const failoverObstacle = (view: View, plan: ReplicationPlan, nodeId?: number): string | undefined =>
   obstacleOf(view, plan, nodeId, (id) => findInstanceById(view, id)?.config['volatile.last_state.power'] === 'RUNNING');
+
+/** Whether the failover of a different instance would take a volume from this one while it is stopped. */
+export const sharesReplicatedVolume = (view: View, instance: InstanceRecord): boolean =>
+  volumeDisks(instance.expandedDevices).some(([, disk]) => {
+    const volume = new DiskVolumes(view).of(instance, disk);
+    return volume !== undefined && holdersOf(view, volume).some(({ id = 0 }) => id !== instance.id && replicasOf(view, id).length > 0);
+  });
 
 function obstacleOf(view: View, plan: ReplicationPlan, nodeId: number | undefined, counts: (id: number) => boolean): string | undefined {
   const { instance, volumes } = plan;

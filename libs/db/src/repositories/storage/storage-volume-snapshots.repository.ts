@@ -91,8 +91,11 @@ export async function insertVolumeSnapshot(tx: Tx, snapshot: NewStorageVolumeSna
 }
 
 /** For data that a failover left behind. It is kept even in a project that blocks snapshots. */
-export async function insertRescuedVolumeSnapshot(tx: Tx, snapshot: NewStorageVolumeSnapshot): Promise<void> {
-  const id = tx.nextId('storage_volumes');
+export async function insertRescuedVolumeSnapshot(
+  tx: Tx,
+  snapshot: NewStorageVolumeSnapshot,
+  id = tx.nextId('storage_volumes'),
+): Promise<void> {
   await tx.manager.insert(storageVolumesSnapshots, {
     id,
     storage_volume_id: snapshot.volumeId,

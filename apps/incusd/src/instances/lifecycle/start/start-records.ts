@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { keysOfType } from '@incus/api/instances/instance-config.js';
 import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { socketIdsOf } from '@incus/db/repositories/instances/socket-ids.repository.js';
+import { sharesReplicatedVolume } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import { clock } from '../../../clock.js';
@@ -17,6 +18,8 @@ import { InstanceDevices } from '../../devices/instance-devices.js';
 import { ownInstance } from '../own-instance.js';
 import { APPLICATION_KEY } from '@incus/api/instances/oci-config.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+
+const POWER = 'volatile.last_state.power';
 
 export type StartEvent = 'instance-started' | 'instance-restarted';
 
@@ -45,6 +48,19 @@ export class StartRecords {
     return this.devices.withRunKeys(await this.withIdRange(complete));
   }
 
+  /** No failover may take a volume from a guest that boots, so one that could lose a volume counts as running before it does. */
+  async whileBooting<T>(instance: InstanceRecord, boot: () => Promise<T>): Promise<T> {
+    const before = instance.config[POWER] ?? '';
+    const isClaimed =
+      this.thisMember.isClustered && before !== 'RUNNING' && this.store.readNow((view) => sharesReplicatedVolume(view, instance));
+    if (!isClaimed) return boot();
+    await this.store.transaction(async (tx) => patchInstanceConfig(tx, instance.id, { [POWER]: 'RUNNING' }));
+    return boot().catch(async (error: unknown) => {
+      await this.store.transaction(async (tx) => patchInstanceConfig(tx, instance.id, { [POWER]: before }));
+      throw error;
+    });
+  }
+
   async recordStart(
     caller: Caller | undefined,
     instance: InstanceRecord,
@@ -56,7 +72,7 @@ export class StartRecords {
     await this.store.transaction(async (tx) => {
       await touchInstance(tx, instance.id, clock.timestamp());
       const keys = {
-        'volatile.last_state.power': 'RUNNING',
+        [POWER]: 'RUNNING',
         'volatile.idmap.current': map,
         'volatile.idmap.next': map,
         'volatile.last_state.idmap': '[]',
