@@ -181,6 +181,16 @@ tests:
       - { expr: 'count(ALERTS{alertname="IncusInstancesDown",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
       - { expr: 'count(ALERTS{alertname="IncusSnapshotsOverdue",alertstate="firing"})', eval_time: 125m, exp_samples: [{ value: 1 }] }
 
+  - name: a blocked failover and vanished backups alert, and an instance that waits for its first backup does not
+    interval: 1m
+    input_series:
+      - { series: 'incus_protection_failover_possible{name="web"}', values: "1x10 0x50" }
+      - { series: 'incus_protection_restorable_timestamp_seconds{name="web"}', values: "5x10 0x50" }
+      - { series: 'incus_protection_restorable_timestamp_seconds{name="new"}', values: "0x60" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="IncusFailoverBlocked",alertstate="firing"})', eval_time: 55m, exp_samples: [{ value: 1 }] }
+      - { expr: 'count(ALERTS{alertname="IncusBackupsGone",alertstate="firing"})', eval_time: 55m, exp_samples: [{ value: 1 }] }
+
   - name: an unhealthy instance alerts also while it is restarted, and not after it has recovered or stopped
     interval: 1m
     input_series:

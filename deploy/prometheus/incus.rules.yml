@@ -231,6 +231,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A copy of {{ $labels.project }}/{{ $labels.name }} is missing or overdue: incus replication list"
+      - alert: IncusFailoverBlocked
+        expr: incus_protection_failover_possible == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.project }}/{{ $labels.name }} could not fail over: incus protection list"
+      - alert: IncusBackupsGone
+        expr: incus_protection_restorable_timestamp_seconds == 0 and max_over_time(incus_protection_restorable_timestamp_seconds[7d]) > 0
+        for: 30m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.project }}/{{ $labels.name }} can no longer be restored from {{ $labels.repository }}: incus protection list"
       - alert: IncusInstanceOutOfMemory
         expr: increase(incus_memory_OOM_kills_total[10m]) > 0
         labels: { severity: warning }

@@ -1,5 +1,6 @@
 /** Chooses the next action at random. */
 import type { Seeded } from '../simulation/seeded.js';
+import { chooseOutage } from './outage.js';
 import type { Action, Command } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { Choice, type Host } from './steps/step.js';
@@ -15,9 +16,17 @@ export interface Mix {
   readonly silences: number;
   /** The share of actions during which a member has a wrong time. */
   readonly clockJumps?: number;
+  /** The share of rounds that end with the loss of a member while healing is on. */
+  readonly outages?: number;
 }
 
 const WEIGHTED = Object.entries(STEP_KINDS).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry));
+
+/** The last action of a round. */
+export function chooseEnding(random: Seeded, { world }: State, { outages = 0 }: Mix): Action | undefined {
+  const outage = random.chance(outages) ? chooseOutage(random, world) : undefined;
+  return outage === undefined ? undefined : { commands: [], outage };
+}
 
 export function chooseAction(random: Seeded, state: State, host: Host, mix: Mix): Action {
   const choice = new Choice(random, state, host);

@@ -1,4 +1,5 @@
 /** The end of a round: every snapshot, export and backup must restore, and then everything must be deletable. */
+import type { Protection } from '@incus/api/cluster/protection.js';
 import { isDependent, profileNamesOf, savedInstancesOf } from './relations.js';
 import type { Command } from './script.js';
 import { deleteRepository, addRepository, restorableVolumes, restoreInstanceBackup, restoreVolumeBackup } from './steps/backups.js';
@@ -17,9 +18,9 @@ type Now = () => State;
 
 const PLACE = { project: 'default', pool: 'default', member: MEMBERS[0], name: 'restored' };
 
-/** @param now The state after the last command. */
-export function* closingCommands(now: Now, restores: boolean): Generator<Command> {
-  const parts = restores ? [members, snapshots, data, archive, settings] : [members, data, settings];
+/** @param now The state after the last command. @param promised What the status has called restorable. */
+export function* closingCommands(now: Now, restores: boolean, promised: readonly Protection[] = []): Generator<Command> {
+  const parts = restores ? [members, snapshots, data, archive, () => restorable(now, promised), settings] : [members, data, settings];
   for (const part of parts)
     for (const [kind, step] of part(now)) yield { via: MEMBERS[0], ...step, kind: `at the end, ${kind}`, mayFail: () => false };
 }
@@ -65,6 +66,20 @@ function* archive(now: Now): Steps {
     yield restore;
     yield* data(now);
   }
+}
+
+function* restorable(now: Now, promised: readonly Protection[]): Steps {
+  for (const { type, project, restores } of promised)
+    for (const { repository, backup } of restores.filter(({ restorable_to }) => restorable_to !== null)) {
+      if (type === 'bucket') continue;
+      const url = `/1.0/x-backup-repositories/${repository}/backups/${backup}/restore?project=${project}`;
+      const command = `query --wait -X POST ${url} -d {"name":"${PLACE.name}"}`;
+      yield [
+        'restore what the status has promised',
+        { command, effect: (world, _archive, seen) => Object.assign(world, structuredClone(seen)) },
+      ];
+      yield* data(now);
+    }
 }
 
 function* settings(now: Now): Steps {

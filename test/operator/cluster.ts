@@ -86,6 +86,14 @@ export class OperatedCluster {
     return this.clients.run({ args, environment, input });
   }
 
+  /** @param rows A table, with a condition or without. */
+  async count(member: string, rows: string): Promise<number> {
+    const body = { database: 'global', query: `SELECT count(*) FROM ${rows}` };
+    const { status, error, metadata } = await this.api(member).call('POST', '/internal/sql', { body });
+    if (status !== 200) throw new Error(`POST /internal/sql: ${status} ${error}`);
+    return (metadata as { Results: [{ rows: [[number]] }] }).Results[0].rows[0][0];
+  }
+
   /** The preseed with which a removed member joins again. */
   async preseed(member: string, introducer: string): Promise<string> {
     const token = (await this.output(introducer, `cluster add ${member} --quiet`)).trim().split('\n').at(-1);

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { parseSeed, runSeed } from '../../tools/test/seed.mjs';
-import { Operator } from './operator.js';
+import { Operator, ROUND_STEPS } from './operator.js';
 import { linesOf } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 
@@ -12,6 +12,8 @@ const { values } = parseArgs({
     kills: { type: 'string', default: '0.01' },
     silences: { type: 'string', default: '0.01' },
     'clock-jumps': { type: 'string', default: '0.003' },
+    outages: { type: 'string', default: '0.2' },
+    round: { type: 'string', default: String(ROUND_STEPS) },
     shrink: { type: 'string', default: '300' },
     without: { type: 'string', multiple: true, default: [] },
     only: { type: 'string', multiple: true, default: [] },
@@ -20,7 +22,7 @@ const { values } = parseArgs({
   },
 });
 
-function numberOf(name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'shrink', max: number): number {
+function numberOf(name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'outages' | 'round' | 'shrink', max: number): number {
   const value = Number(values[name]);
   if (!(value >= 0 && value <= max)) throw new Error(`Invalid --${name} "${values[name]}": use a number from 0 to ${max}`);
   return value;
@@ -40,6 +42,8 @@ const { steps, succeeded, findings } = await new Operator({
   kills: numberOf('kills', 1),
   silences: numberOf('silences', 1),
   clockJumps: numberOf('clock-jumps', 1),
+  outages: numberOf('outages', 1),
+  roundSteps: Math.max(1, numberOf('round', 1e9)),
   without: Object.keys(STEP_KINDS).filter((kind) => !isChosen(kind)),
   isReal: values.real,
   shrinkMs: 1000 * numberOf('shrink', 1e6),
@@ -50,6 +54,6 @@ const { steps, succeeded, findings } = await new Operator({
 const untried = Object.keys(STEP_KINDS).filter((kind) => isChosen(kind) && !succeeded.includes(kind));
 if (untried.length > 0) console.log(`Never succeeded: ${untried.join(', ')}`);
 console.log(
-  `Seed ${seed}: ${steps} steps in ${Math.round(process.uptime())} s; ${succeeded.length} commands succeeded; ${findings.length} findings`,
+  `Seed ${seed}: ${steps} steps in ${Math.round(process.uptime())} s; ${succeeded.length} commands succeeded; ${succeeded.filter((kind) => kind === 'heal').length} instances and volumes healed; ${findings.length} findings`,
 );
 process.exitCode = findings.length === 0 ? 0 : 1;

@@ -3,20 +3,21 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../harness/root.js';
 import { Seeded } from '../simulation/seeded.js';
-import { chooseAction, type Mix } from './choose.js';
+import { chooseAction, chooseEnding, type Mix } from './choose.js';
 import { closingCommands } from './closing.js';
 import { OperatedCluster } from './cluster.js';
-import { type Action, linesOf } from './script.js';
-import { type Finding, Session } from './session.js';
+import { type Action, type Finding, linesOf } from './script.js';
+import { Session } from './session.js';
 import { shrink } from './shrink.js';
 import type { State } from './world.js';
 
-const ROUND_STEPS = 150;
+export const ROUND_STEPS = 150;
 
 export interface OperatorOptions extends Mix {
   /** Round N uses this seed plus N. */
   readonly seed: number;
   readonly steps: number;
+  readonly roundSteps?: number;
   readonly isReal?: boolean;
   /** For how long it may shorten the script of each finding. */
   readonly shrinkMs?: number;
@@ -57,8 +58,11 @@ export class Operator {
     let steps = 0;
     try {
       for (let seed = this.options.seed; steps < this.options.steps && !this.isInterrupted; seed++) {
-        const [random, length] = [new Seeded(seed), Math.min(this.options.steps - steps, ROUND_STEPS)];
-        const round = await this.play((state, at) => (at < length ? chooseAction(random, state, host, this.options) : undefined));
+        const [random, length] = [new Seeded(seed), Math.min(this.options.steps - steps, this.options.roundSteps ?? ROUND_STEPS)];
+        const round = await this.play((state, at) => {
+          if (at < length) return chooseAction(random, state, host, this.options);
+          return at === length ? chooseEnding(random, state, this.options) : undefined;
+        });
         steps += round.script.length;
         succeeded.push(...round.succeeded);
         if (round.finding === undefined) continue;
@@ -91,7 +95,9 @@ export class Operator {
     }
     const succeeded = [...session.succeeded];
     let last = finding === undefined ? undefined : await session.startOver();
-    for (const command of last === undefined ? closingCommands(() => session.state, restores && finding === undefined) : []) {
+    for (const command of last === undefined
+      ? closingCommands(() => session.state, restores && finding === undefined, session.promised)
+      : []) {
       last = await run({ commands: [command] }, closing);
       if (last !== undefined) break;
     }

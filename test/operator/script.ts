@@ -22,14 +22,31 @@ export interface ClockJump {
   readonly days: number;
 }
 
+export interface Outage {
+  readonly kind: 'reboot' | 'power cut' | 'freeze';
+  readonly member: string;
+  /** The keys of the instances whose replicas are updated before. */
+  readonly synced: readonly string[];
+}
+
+export interface Finding {
+  /** A shorter script must end with the same one. */
+  readonly title: string;
+  readonly details: readonly string[];
+}
+
 export interface Action {
   /** They run at the same time. */
   readonly commands: readonly Command[];
   readonly disturbance?: Disturbance;
   readonly clockJump?: ClockJump;
+  /** Instead of commands. */
+  readonly outage?: Outage;
 }
 
-export function linesOf({ commands, disturbance, clockJump }: Action): string[] {
+export function linesOf({ commands, disturbance, clockJump, outage }: Action): string[] {
+  if (outage !== undefined)
+    return [`# healing on; replicas updated: ${outage.synced.join(', ') || 'none'}; ${outage.kind} of ${outage.member}`];
   const lines = commands.map(({ via, command, input }, at) => {
     const redirection = typeof input === 'string' ? `<<<$'${input.replaceAll('\n', '\\n')}'` : '';
     return `${via}$ incus ${command} ${redirection} ${at < commands.length - 1 ? '&' : ''}`.replace(/ +/g, ' ').trim();

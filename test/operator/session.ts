@@ -1,13 +1,15 @@
 /** Runs actions on a cluster that is empty at first, and judges each by the model. */
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Protection } from '@incus/api/cluster/protection.js';
 import { messageOf } from '@incus/base/fault.js';
 import { HANG, type Reply } from './clients.js';
 import type { OperatedCluster } from './cluster.js';
 import { differences } from './compare.js';
 import { disturb, untilIdle } from './disturb.js';
+import { OutageRun } from './outage.js';
 import { type Attempt, certainArchive, ordersOf, predict, wasDue } from './outcomes.js';
 import { matches } from './routes.js';
-import type { Action, Command } from './script.js';
+import type { Action, Command, Finding, Outage } from './script.js';
 import { emptyArchive, emptyWorld, Impossible, isEmpty, MEMBERS, type State } from './world.js';
 import { duringClockJump } from './clock-jumps.js';
 
@@ -28,12 +30,6 @@ const MISSING_REFERENCE = /has no volume|Failed to load network|volumes of the i
 /** Only the start after the change has failed. */
 const DONE_BUT_STOPPED = /is restored, but the instance did not start.*Storage pool volume not found/;
 
-export interface Finding {
-  /** A shorter script must end with the same one. */
-  readonly title: string;
-  readonly details: readonly string[];
-}
-
 interface Ran extends Attempt {
   readonly step: Command;
   readonly reply: Reply;
@@ -43,10 +39,13 @@ export class Session {
   state: State = { world: emptyWorld(), archive: emptyArchive() };
   /** The kind of each command that has succeeded. */
   readonly succeeded: string[] = [];
+  /** What the status said before an outage. Undefined without one. */
+  promised: readonly Protection[] | undefined;
 
   constructor(private readonly cluster: OperatedCluster) {}
 
   async run(action: Action): Promise<Finding | undefined> {
+    if (action.outage !== undefined) return this.survive(action.outage);
     const [before, began] = [this.state, new Date().toISOString()];
     const members = Object.keys(before.world.members);
     // In a shortened script, a member may be missing that was there.
@@ -86,6 +85,17 @@ export class Session {
     if (typeof world === 'string') return { title: 'the cluster does not answer', details: [world] };
     this.state = { world, archive: emptyArchive() };
     return isEmpty(world.strays) ? undefined : { title: 'files are left', details: Object.keys(world.strays) };
+  }
+
+  /** The model does not predict a failover, so it starts over. */
+  private async survive(outage: Outage): Promise<Finding | undefined> {
+    if (!MEMBERS.every((member) => member in this.state.world.members)) return undefined;
+    const run = new OutageRun(this.cluster, this.state.world, outage);
+    const finding = (await run.run()) ?? (await this.startOver());
+    this.promised = run.promised;
+    const healed = run.promised.filter(({ location, failover }) => location === outage.member && failover.status === 'automatic');
+    if (finding === undefined) this.succeeded.push(...healed.map(() => 'heal'));
+    return finding;
   }
 
   private async perform({ commands, disturbance }: Action, members: readonly string[]): Promise<Ran[]> {

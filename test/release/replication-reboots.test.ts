@@ -1,5 +1,5 @@
 /** Two servers and a witness with healing on: orderly shutdowns, rolling reboots, a lost quorum, and what the fence leaves alone. */
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { MemberReboot } from '@incus/api/cluster/reboot.js';
@@ -57,6 +57,25 @@ beforeAll(async () => {
 });
 
 afterAll(() => pair.dispose());
+
+test('the status follows the copy on the disk, and the quorum', async () => {
+  const failover = (): string =>
+    pair
+      .ok('protection', 'list', '-f', 'csv', '-c', 'nfE')
+      .split('\n')
+      .find((line) => line.startsWith('web,')) ?? '';
+  expect(failover()).toBe('web,AUTOMATIC (m2),');
+  const trees = pair.trees('m2', 'dir').filter((path) => path.includes('/custom/'));
+  for (const path of trees) renameSync(path, `${path}-away`);
+  expect(failover()).toMatch(/BLOCKED.*copy of volume ""web-data"" is missing/);
+  expect(pair.ok('query', '/1.0/x-health')).toContain('cannot fail over');
+  for (const path of trees) renameSync(`${path}-away`, path);
+  await pair.member('w').crash();
+  await until(() => failover().includes('no quorum without'), WAIT_MS, 'the witness to be missed');
+  await pair.member('w').launch();
+  await until(() => failover().includes('AUTOMATIC'), WAIT_MS, 'the witness to be back');
+  expect(pair.ok('query', '--raw', '/1.0/metrics')).toMatch(/incus_protection_failover_possible\{name="web".*\} 1/);
+});
 
 test('a long shutdown loses nothing, leaves no snapshot, and the returned server takes the next failover', async () => {
   pair.ok('launch', 'bb', 'plain', '--storage', 'dir', '--target', 'm1', '-c', 'boot.host_shutdown_timeout=1');
@@ -158,7 +177,7 @@ test('a rolling reboot stops at a command that fails, and reboots nobody after a
   mkdirSync(inTheWay);
   writeFileSync(join(inTheWay, 'file'), '');
   expect(await rollingReboot('m2', 'w')).toBe(1);
-  expect(rows()).toMatchObject([{ status: 'failed', message: expect.stringContaining('Failed to evacuate') }, { status: 'waiting' }]);
+  expect(rows()).toMatchObject([{ status: 'failed', message: expect.stringContaining('Failed to evacuate') }, { status: 'cancelled' }]);
   expect(pair.member('m2').log).not.toContain('rebooting the host');
   pair.ok('delete', '--force', 'stuck');
   rmSync(inTheWay, { recursive: true });

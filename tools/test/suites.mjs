@@ -123,7 +123,7 @@ export const SUITES = [
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
   forRelease('networks', 'host-repair. network-extensions. ovn-', NETWORKS, daemon('host-state/')),
   forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
-  forRelease('replication', 'replication', daemon('replication/ healing/ reboots/'), STORAGE),
+  forRelease('replication', 'replication', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
   forRelease('takeover', 'takeover-cluster.', TAKEOVER),
   forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),

@@ -15,6 +15,7 @@ import { AuditModule } from './audit/audit.module.js';
 import { type AuditTrail, AuditTrailOf } from './audit/audit-trail.js';
 import { GuestApiModule } from './guest-api/guest-api.module.js';
 import { Upgrades, UpgradesOf } from './http/upgrades.js';
+import { ProtectionModule } from './protection/protection.module.js';
 import { RebootsModule } from './reboots/reboots.module.js';
 import { HealingModule } from './healing/healing.module.js';
 import { HostStateModule } from './host-state/host-state.module.js';
@@ -137,6 +138,7 @@ export const FEATURES = [
   HealingModule,
   HostStateModule,
   RebootsModule,
+  ProtectionModule,
   HealthModule,
   NotificationsModule,
   SupportModule,

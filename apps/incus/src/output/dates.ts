@@ -24,3 +24,9 @@ export const goTimeText = (time: string): string =>
     .replace('T', ' ')
     .replace(/Z$/, ' +0000 UTC')
     .replace(/([-+]\d{2}):(\d{2})$/, ' $1$2 $1$2');
+
+export function ageText(seconds: number | null | undefined): string {
+  if (seconds === null || seconds === undefined) return '';
+  if (seconds < 120) return `${seconds}s`;
+  return seconds < 2 * 3600 ? `${Math.round(seconds / 60)}m` : `${Math.round(seconds / 3600)}h`;
+}

@@ -63,6 +63,7 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-image-updates':
     case 'x-instances':
     case 'x-instance-glances':
+    case 'x-protection':
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
     case 'x-backup-jobs':
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;

@@ -18,6 +18,7 @@ import { PoolEvacuation } from './pool-evacuation.js';
 import { SharedInstances } from './shared-instances.js';
 import { LeaseKeeper } from './lease-keeper.js';
 import { FailoverController } from './failover.controller.js';
+import { FailoverPlans } from './failover-plans.js';
 import { Failovers } from './failovers.js';
 import { FenceWait } from './fence-wait.js';
 import { LatePools } from './late-pools.js';
@@ -30,6 +31,7 @@ import { VolumeSurrender } from './volume-surrender.js';
   imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ReplicationModule, ServerModule, StorageModule],
   controllers: [FailoverController, PoolAnswersController],
   providers: [
+    FailoverPlans,
     Failovers,
     ManualFailover,
     FenceRecovery,
@@ -48,5 +50,6 @@ import { VolumeSurrender } from './volume-surrender.js';
     SilentPools,
     VolumeSurrender,
   ],
+  exports: [FailoverPlans],
 })
 export class HealingModule {}

@@ -3,6 +3,7 @@ import { ClusterModule } from '../cluster/cluster.module.js';
 import { HostStateModule } from '../host-state/host-state.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
+import { ProtectionModule } from '../protection/protection.module.js';
 import { Credentials } from './facts/credentials.js';
 import { HostFactsReader } from './facts/host-facts.js';
 import { InstanceTroubles } from './facts/instance-troubles.js';
@@ -15,7 +16,7 @@ import { HealthController } from './health.controller.js';
 import { HealthService } from './health.service.js';
 
 @Module({
-  imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule],
+  imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule, ProtectionModule],
   controllers: [HealthController],
   providers: [Credentials, HealthService, HostFactsReader, InstanceTroubles, MemberSurvey, OwnFacts, PoolUsage, SnapshotAges, Workload],
   exports: [Credentials, HealthService, InstanceTroubles, OwnFacts, Workload],

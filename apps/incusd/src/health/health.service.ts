@@ -7,6 +7,7 @@ import { clock } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { layoutOf } from '../instances/core/placement-rules.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { ProtectionService } from '../protection/protection.service.js';
 import { describeAll } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
 import { backupFacts } from './facts/backup-facts.js';
@@ -26,12 +27,13 @@ export class HealthService {
     @Settings private readonly settings: Settings,
     @Inject(MemberSurvey) private readonly survey: MemberSurvey,
     @Inject(Credentials) private readonly credentials: Credentials,
+    @Inject(ProtectionService) private readonly protection: ProtectionService,
   ) {}
 
   async report(): Promise<HealthReport> {
     const { store, thisMember } = this;
     const { commit } = store.log.status();
-    const members = await this.survey.read();
+    const [members, protection] = await Promise.all([this.survey.read(), this.protection.recent()]);
     return judge({
       nowMs: clock.nowMs(),
       self: thisMember.isClustered ? thisMember.name : '',
@@ -41,6 +43,7 @@ export class HealthService {
       commit,
       isFinalized: store.schemaVersion >= store.newestSchema,
       members,
+      protection,
       replication: store.readNow((view) => describeAll(view, clock.nowMs())),
       breaches: store.readNow((view) => layoutOf(view)).breaches(),
       credentials: this.credentials.read(),

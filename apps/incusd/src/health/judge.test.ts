@@ -38,6 +38,7 @@ const cluster = (more: Partial<ClusterFacts> = {}): ClusterFacts => ({
   ...{ nowMs: NOW, self: 'a', directory: '/var/lib/incus', faultTolerance: 1, commit: 5000, isFinalized: true, replication: [] },
   ...{ members: [member('a'), member('b'), member('c')], credentials: [], warnings: [], backups: { count: 0, newestAt: undefined } },
   repositoryBackups: { jobs: [], repositories: [], uncovered: [] },
+  protection: { objects: [], repositories: [] },
   breaches: [],
   ...more,
 });

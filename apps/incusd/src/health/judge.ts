@@ -7,6 +7,7 @@ import { clocks, members, quorum, replicas, versions } from './checks/members.js
 import { healthChecks, instances, snapshots, unapplied, warnings } from './checks/objects.js';
 import { notifications } from './checks/notifications.js';
 import { placement } from './checks/placement.js';
+import { failovers, restores } from './checks/protection.js';
 import { replication } from './checks/replication.js';
 import { disks, pools } from './checks/storage.js';
 import { hasFailed } from './facts/backup-facts.js';
@@ -27,11 +28,13 @@ const CHECKS: Readonly<Record<string, Check>> = {
   apply: unapplied,
   host: unrepaired,
   replication,
+  failover: failovers,
   placement,
   instance: instances,
   healthcheck: healthChecks,
   snapshot: snapshots,
   backup: backups,
+  restore: restores,
   notification: notifications,
   warning: warnings,
 };

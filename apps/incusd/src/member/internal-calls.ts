@@ -270,6 +270,14 @@ export const INTERNAL_CALLS = {
     reply: json<boolean>(),
     isRepeatable: true,
   },
+  /** @returns By ID, why the member could not start instances of other members after a failover. */
+  startObstacles: {
+    method: 'POST',
+    path: '/internal/cluster/instances/start-obstacles',
+    request: z.object({ ids: z.array(integer) }),
+    reply: json<Readonly<Record<string, string>>>(),
+    isRepeatable: true,
+  },
   /** To the source and the target of a move on a shared pool, while the guest shuts down. */
   prepareHandover: {
     method: 'POST',

@@ -233,6 +233,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   ownSettings: 21,
   poolAnswers: 23,
   prepareHandover: 23,
+  startObstacles: 24,
   supportFiles: 19,
   usage: 20,
   verify: 24,

@@ -35,7 +35,7 @@ export class BackupMetrics {
     return this.kept.facts;
   }
 
-  private share(): Share {
+  share(): Share {
     const { store, thisMember } = this;
     if (!thisMember.isClustered) return { self: '', reachable: new Set(), isFirst: true };
     const others = this.peers.reachable();

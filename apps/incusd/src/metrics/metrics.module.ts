@@ -4,6 +4,8 @@ import { HealthModule } from '../health/health.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { OperationsModule } from '../operations/operations.module.js';
 import { ServerModule } from '../server/server.module.js';
+import { ProtectionModule } from '../protection/protection.module.js';
+import { ProtectionMetrics } from './protection-metrics.js';
 import { BackupMetrics } from './backup-metrics.js';
 import { ClusterMetrics } from './cluster-metrics.js';
 import { DaemonMetrics } from './daemon-metrics.js';
@@ -15,8 +17,17 @@ import { ServerMetrics } from './server-metrics.js';
 
 /** `/1.0/metrics`. */
 @Module({
-  imports: [ClusterModule, HealthModule, InstancesModule, OperationsModule, ServerModule],
+  imports: [ClusterModule, HealthModule, InstancesModule, OperationsModule, ProtectionModule, ServerModule],
   controllers: [MetricsController],
-  providers: [BackupMetrics, ClusterMetrics, DaemonMetrics, HealthMetrics, InstanceMeasurements, MetricsService, ServerMetrics],
+  providers: [
+    BackupMetrics,
+    ClusterMetrics,
+    DaemonMetrics,
+    HealthMetrics,
+    InstanceMeasurements,
+    MetricsService,
+    ProtectionMetrics,
+    ServerMetrics,
+  ],
 })
 export class MetricsModule {}

@@ -4,6 +4,7 @@ import { HealthMonitor } from '../instances/health-checks/health-monitor.js';
 import { StoreOf } from '../store.port.js';
 import { BackupMetrics } from './backup-metrics.js';
 import { ClusterMetrics } from './cluster-metrics.js';
+import { ProtectionMetrics } from './protection-metrics.js';
 import { DaemonMetrics } from './daemon-metrics.js';
 import { healthCheckSeries } from './health-check-series.js';
 import { projectSeries } from './project-series.js';
@@ -17,11 +18,19 @@ export class ServerMetrics {
     @Inject(ClusterMetrics) private readonly cluster: ClusterMetrics,
     @Inject(BackupMetrics) private readonly backups: BackupMetrics,
     @Inject(HealthMonitor) private readonly health: HealthMonitor,
+    @Inject(ProtectionMetrics) private readonly protection: ProtectionMetrics,
   ) {}
 
   /** @param allowed The projects of a restricted caller, which gets no series about the daemon, pools or members. */
   async text(allowed: ReadonlySet<string> | undefined): Promise<string> {
     const own = allowed === undefined ? await Promise.all([this.daemon.text(), this.cluster.text()]) : [];
-    return [projectSeries(this.store, allowed), this.backups.text(allowed), healthCheckSeries(this.health.all(), allowed), ...own].join('');
+    const protection = this.backups.share().isFirst ? await this.protection.text(allowed) : '';
+    return [
+      projectSeries(this.store, allowed),
+      this.backups.text(allowed),
+      protection,
+      healthCheckSeries(this.health.all(), allowed),
+      ...own,
+    ].join('');
   }
 }

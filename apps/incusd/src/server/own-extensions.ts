@@ -49,6 +49,8 @@ export const OWN: readonly string[] = [
   'x_support_bundle',
   // `/1.0/x-upgrade`: rolling upgrades; `x_release` of the server and of cluster members.
   'x_upgrade',
+  // `/1.0/x-protection`: a dry run of failover and recovery for each instance, volume and bucket.
+  'x_protection',
   // `/1.0/x-reboot`: rolling reboots.
   'x_cluster_reboot',
   // The member role `witness`, chosen by `member_config` of a join.

@@ -2,7 +2,7 @@ import type { InstanceCopy, InstanceReplication } from '@incus/api/instances/rep
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
 import { type Column, parseColumns, rowsOf } from '../../output/columns.js';
-import { localDate } from '../../output/dates.js';
+import { ageText, localDate } from '../../output/dates.js';
 import { byColumns } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { binarySize } from '../../output/sizes.js';
@@ -13,12 +13,6 @@ export const EXTENSION = 'x_replication';
 interface Row {
   readonly instance: InstanceReplication;
   readonly copy: InstanceCopy | undefined;
-}
-
-function ageText(seconds: number | null | undefined): string {
-  if (seconds === null || seconds === undefined) return '';
-  if (seconds < 120) return `${seconds}s`;
-  return seconds < 2 * 3600 ? `${Math.round(seconds / 60)}m` : `${Math.round(seconds / 3600)}h`;
 }
 
 const failoverText = ({ last_failover: last }: InstanceReplication): string =>

@@ -4,6 +4,7 @@ import type { NodeState } from '@incus/db/repositories/cluster/nodes.repository.
 import type { WarningRecord } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Breach } from '@incus/scheduler/layout.js';
 import type { MemberFacts } from '../../member/member-facts.js';
+import type { RecentProtection } from '../../protection/protection.service.js';
 import type { BackupFacts } from './backup-facts.js';
 
 export type Answer =
@@ -59,6 +60,7 @@ export interface ClusterFacts {
   readonly isFinalized: boolean;
   readonly members: readonly Member[];
   readonly replication: readonly InstanceReplication[];
+  readonly protection: RecentProtection;
   /** Required placement rules that do not hold. */
   readonly breaches: readonly Breach[];
   readonly credentials: readonly Credential[];

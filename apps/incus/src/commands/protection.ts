@@ -1,0 +1,86 @@
+import type { Protection, RestoreProtection } from '@incus/api/cluster/protection.js';
+import { command, group } from '../cli/command.js';
+import { boolFlag, columnsFlag, formatFlag } from '../cli/flags.js';
+import { type Column, parseColumns, rowsOf } from '../output/columns.js';
+import { ageText, localDate } from '../output/dates.js';
+import { byColumns } from '../output/natural-sort.js';
+import { checkListFormat, printListing } from '../output/render.js';
+
+const newest = (times: readonly (string | null)[]): string => {
+  const [time] = times.flatMap((one) => one ?? []).sort((a, b) => Date.parse(b) - Date.parse(a));
+  return time === undefined ? '' : localDate(time);
+};
+
+function failoverText({ failover: { status, member } }: Protection): string {
+  return member === '' ? status.toUpperCase() : `${status.toUpperCase()} (${member})`;
+}
+
+const problemsOf = ({ repository, problem, left_out, overdue, drill_error }: RestoreProtection): string[] =>
+  [
+    problem,
+    left_out.length > 0 ? `Leaves out ${left_out.join(', ')}` : '',
+    overdue ? 'The backup is overdue' : '',
+    drill_error && `The drill failed: ${drill_error}`,
+  ].flatMap((text) => (text === '' ? [] : `${repository}: ${text}`));
+
+const DEFAULT_COLUMNS = 'tnLflrPE';
+const COLUMNS: Readonly<Record<string, Column<Protection>>> = {
+  e: { name: 'PROJECT', show: (it) => it.project },
+  t: { name: 'TYPE', show: (it) => it.type },
+  n: { name: 'NAME', show: (it) => (it.type === 'instance' ? it.name : `${it.pool}/${it.name}`) },
+  L: { name: 'LOCATION', show: (it) => it.location },
+  f: { name: 'FAILOVER', show: failoverText },
+  l: { name: 'LOSES', show: (it) => ageText(it.failover.loses_seconds) },
+  w: { name: 'WHY', show: (it) => it.failover.reason },
+  r: { name: 'RESTORABLE TO', show: (it) => newest(it.restores.map((one) => one.restorable_to)) || 'NONE' },
+  P: { name: 'PROVEN', show: (it) => newest(it.restores.map((one) => one.proven_at)) },
+  F: { name: 'LAST FAILOVER', show: (it) => newest([it.failover.proven_at]) },
+  E: {
+    name: 'PROBLEMS',
+    show: ({ failover, restores }) =>
+      [...(failover.status !== 'none' && failover.reason !== '' ? [failover.reason] : []), ...restores.flatMap(problemsOf)].join('\n'),
+  },
+};
+
+const list = command({
+  name: 'list',
+  aliases: ['ls'],
+  usage: '[<remote>:]',
+  short: 'List what can fail over, and what can be restored',
+  long: `List what can fail over, and what can be restored
+
+The server plans the loss of each member and the recovery from each repository,
+and changes nothing.
+
+Default column layout: ${DEFAULT_COLUMNS}
+
+Columns (-c):
+  e - Project
+  t - Type: instance, volume or bucket
+  n - Name
+  L - Cluster member that has it
+  f - Whether it would fail over now, and to which member
+  l - The changes of so long a time would be lost
+  w - Why the failover is not automatic
+  r - Newest instant to which it can be restored
+  P - Last recovery drill that passed
+  F - Last failover to a copy
+  E - Problems`,
+  arity: [0, 1],
+  flags: { 'all-projects': boolFlag('List the objects of all projects'), columns: columnsFlag(DEFAULT_COLUMNS), format: formatFlag() },
+  check: (flags) => checkListFormat(flags.format),
+  async run({ cli, args, flags, given }) {
+    const allProjects = flags['all-projects'];
+    if (cli.flags.project !== '' && allProjects) throw new Error("Can't specify --project with --all-projects");
+    const { client, name } = await cli.resource(args[0] ?? '');
+    if (name !== '') throw new Error('The only argument is a remote, which ends with a colon');
+    await client.requireExtension('x_protection');
+    const query = { 'all-projects': allProjects ? 'true' : undefined };
+    const { value: raw } = await client.get<Protection[]>('/1.0/x-protection', { query });
+    const columns = parseColumns(COLUMNS, allProjects && !given.has('columns') ? `e${DEFAULT_COLUMNS}` : flags.columns);
+    const header = columns.map((column) => column.name);
+    printListing(flags.format, { header, rows: rowsOf(columns, raw).sort(byColumns), raw, type: '[]Protection' });
+  },
+});
+
+export const protection = group({ name: 'protection', short: 'Show how instances, volumes and buckets are protected', commands: [list] });

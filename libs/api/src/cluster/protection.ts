@@ -1,0 +1,51 @@
+/**
+ * `GET /1.0/x-protection`, also with `all-projects=true`: the {@link Protection} of each instance, custom volume and bucket. It is a dry
+ * run of the failover and of the recovery, with the repositories as they are now. Extension `x_protection`.
+ */
+
+export interface Protection {
+  type: 'instance' | 'volume' | 'bucket';
+  name: string;
+  project: string;
+  pool: string;
+  /** Empty on a single server, and for an object that belongs to no member. */
+  location: string;
+  failover: FailoverProtection;
+  /** For each repository that has a backup of it, or should have one. */
+  restores: RestoreProtection[];
+}
+
+/**
+ * What happens if its member is lost now.
+ * - `automatic`: healing starts it on a different member.
+ * - `manual`: only `incus replication failover` does.
+ * - `blocked`: it is set up for a failover, which would not work.
+ * - `none`: it is not set up for one.
+ */
+export type FailoverStatus = 'automatic' | 'manual' | 'blocked' | 'none';
+
+export interface FailoverProtection {
+  status: FailoverStatus;
+  /** Where it would go. Empty: nowhere, or any member reaches it. */
+  member: string;
+  /** The changes of so long a time would be lost. Null without a failover. */
+  loses_seconds: number | null;
+  /** Why it is not `automatic`, or what an automatic one leaves undone. */
+  reason: string;
+  /** Its last real failover to a copy. */
+  proven_at: string | null;
+}
+
+export interface RestoreProtection {
+  repository: string;
+  /** The instant that a restore would bring back, and the ID of that backup. Null and empty: see `problem`. */
+  restorable_to: string | null;
+  backup: string;
+  problem: string;
+  /** The attached volumes of an instance that this backup does not hold, as `POOL/NAME`. */
+  left_out: string[];
+  overdue: boolean;
+  /** The last recovery drill that passed, and the error of the last drill if that failed. */
+  proven_at: string | null;
+  drill_error: string;
+}

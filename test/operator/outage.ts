@@ -1,0 +1,147 @@
+/** The loss of a member with healing on. What `incus protection list` has promised must then happen, and no marker may be lost. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Protection } from '@incus/api/cluster/protection.js';
+import type { Instance as Listed } from '@incus/api/instances/instance.js';
+import { messageOf } from '@incus/base/fault.js';
+import { until } from '../fixtures/until.js';
+import type { Seeded } from '../simulation/seeded.js';
+import type { OperatedCluster } from './cluster.js';
+import { untilIdle } from './disturb.js';
+import type { Finding, Outage } from './script.js';
+import { type Instance, instanceKey, MEMBERS, type Volume, type World } from './world.js';
+
+const THRESHOLD_S = 8;
+const WAIT_MS = 20_000;
+const LOOK_MS = 250;
+
+/** @returns Undefined if the cluster could not survive one. */
+export function chooseOutage(random: Seeded, world: World): Outage | undefined {
+  if (!MEMBERS.every((member) => member in world.members)) return undefined;
+  const instances = Object.values(world.instances);
+  const replicated = instances.filter(({ hints }) => hints.replicas !== undefined);
+  return {
+    kind: random.pick(['reboot', 'power cut', 'freeze'] as const),
+    member: random.pick([...MEMBERS, ...[...instances, ...replicated, ...replicated].map(({ member }) => member)]),
+    synced: replicated.filter(() => random.chance(0.5)).map(instanceKey),
+  };
+}
+
+export class OutageRun {
+  /** What the status said before the outage. */
+  promised: readonly Protection[] = [];
+  private readonly via: string;
+
+  constructor(
+    private readonly cluster: OperatedCluster,
+    private readonly before: World,
+    private readonly outage: Outage,
+  ) {
+    this.via = MEMBERS.find((member) => member !== outage.member) ?? MEMBERS[0];
+  }
+
+  async run(): Promise<Finding | undefined> {
+    const began = new Date().toISOString();
+    const details = await this.perform().catch((error: unknown) => [messageOf(error)]);
+    if (details.length === 0) return undefined;
+    return { title: `${this.outage.kind}: a promise was broken`, details: [...details, ...this.cluster.errorsSince(began)] };
+  }
+
+  private async perform(): Promise<string[]> {
+    await this.setHealing(THRESHOLD_S, MEMBERS.length);
+    const exact = await this.sync();
+    this.promised = await this.cluster.api(this.via).get<Protection[]>('/1.0/x-protection?all-projects=true');
+    const broken = await this.lose()
+      .then(() => this.awaitFailovers())
+      .finally(() => this.bringBack());
+    await this.setHealing(0, 0);
+    await this.untilCount("replicas WHERE state <> 'copy'", 0);
+    await untilIdle(this.cluster, MEMBERS);
+    return [...broken, ...this.losses(await this.cluster.observe(this.via, true), exact)];
+  }
+
+  private async setHealing(seconds: number, leases: number): Promise<void> {
+    const command = `config set cluster.offline_threshold=${seconds || ''} cluster.healing_threshold=${seconds || ''}`;
+    await until(async () => (await this.cluster.run(this.via, command)).status === 0, WAIT_MS, command, LOOK_MS);
+    await this.untilCount('nodes_leases', leases);
+  }
+
+  private untilCount(rows: string, count: number): Promise<void> {
+    const matches = async (): Promise<boolean> => (await this.cluster.count(this.via, rows).catch(() => undefined)) === count;
+    return until(matches, WAIT_MS, `${count} rows in ${rows}`, LOOK_MS);
+  }
+
+  /** @returns The keys of the instances that may lose nothing. */
+  private async sync(): Promise<ReadonlySet<string>> {
+    const exact = new Set(this.outage.kind === 'reboot' ? Object.keys(this.before.instances) : []);
+    for (const key of this.outage.synced) {
+      const [project, name] = key.split('/');
+      if ((await this.cluster.run(this.via, `replication sync ${name} --project ${project}`)).status === 0) exact.add(key);
+    }
+    return exact;
+  }
+
+  private async lose(): Promise<void> {
+    const { kind, member } = this.outage;
+    const daemon = this.cluster.daemon(member);
+    if (kind === 'freeze') process.kill(daemon.pid, 'SIGSTOP');
+    else if (kind === 'power cut') await daemon.crash();
+    else {
+      await this.cluster.run(member, 'admin shutdown');
+      await until(() => !daemon.isRunning, WAIT_MS, `${member} to shut down`);
+    }
+  }
+
+  private async bringBack(): Promise<void> {
+    const daemon = this.cluster.daemon(this.outage.member);
+    if (daemon.isRunning) process.kill(daemon.pid, 'SIGCONT');
+    else await daemon.launch();
+    await untilIdle(this.cluster, MEMBERS);
+  }
+
+  private async awaitFailovers(): Promise<string[]> {
+    const { member: lost } = this.outage;
+    const due = this.promised.filter(
+      ({ type, location, failover }) => type === 'instance' && location === lost && failover.status === 'automatic',
+    );
+    let open: string[] = [];
+    const areDone = async (): Promise<boolean> => {
+      const listed = await this.cluster.api(this.via).get<Listed[]>('/1.0/instances?recursion=1&all-projects=true');
+      open = due.flatMap((one) => {
+        const [key, now] = [instanceKey(one), listed.find(({ project, name }) => project === one.project && name === one.name)];
+        // Several instances of a shared pool are spread with regard to those that have failed over before them, and the last
+        // updates of a reboot change which copy is the newest.
+        const isThere = one.failover.loses_seconds === 0 || this.outage.kind === 'reboot' ? now?.location !== lost : now?.location === one.failover.member;
+        const runs = this.before.instances[key]?.status !== 'Running' || one.failover.reason !== '' || now?.status === 'Running';
+        return isThere && runs ? [] : `${key} was to fail over to ${one.failover.member}, and is ${now?.status} on ${now?.location}`;
+      });
+      return open.length === 0;
+    };
+    return until(() => areDone().catch(() => false), WAIT_MS, 'the failovers', LOOK_MS).then(
+      () => [],
+      (error: unknown) => [messageOf(error), ...open],
+    );
+  }
+
+  /** Newer data than a copy had must be in a snapshot by now. */
+  private losses(after: World, exact: ReadonlySet<string>): string[] {
+    const ofInstances = Object.entries(this.before.instances).flatMap(([key, { marker, snapshots }]) => {
+      const now: Instance | undefined = after.instances[key];
+      const saved = Object.values(now?.snapshots ?? {}).map((one) => one.marker);
+      const lost = Object.entries(snapshots).filter(([name, one]) => now?.snapshots[name]?.marker !== one.marker);
+      return [
+        ...(now?.marker === marker || (!exact.has(key) && saved.includes(marker))
+          ? []
+          : [`${key} has ${now?.marker} instead of ${marker}`]),
+        ...lost.map(([name]) => `${key} has lost its snapshot ${name}`),
+      ];
+    });
+    const keeps = (now: Volume, { project, pool, name, marker, snapshots }: Volume): boolean =>
+      isDeepStrictEqual([now.project, now.pool, now.name], [project, pool, name]) &&
+      (now.marker === marker || (this.outage.kind !== 'reboot' && Object.values(now.snapshots).includes(marker))) &&
+      Object.entries(snapshots).every(([snapshot, content]) => now.snapshots[snapshot] === content);
+    const ofVolumes = Object.entries(this.before.volumes).flatMap(([key, volume]) =>
+      Object.values(after.volumes).some((now) => keeps(now, volume)) ? [] : `${key} has lost its marker or a snapshot`,
+    );
+    return [...ofInstances, ...ofVolumes];
+  }
+}
