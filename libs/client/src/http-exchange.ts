@@ -1,6 +1,6 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
 import { pipeline } from 'node:stream';
-import { nameServerInErrors } from './lost-connection.js';
+import { errorOfRepeated, nameServerInErrors } from './lost-connection.js';
 import type { TransportRequest, Upgraded } from './transport.js';
 import { daemonAt } from './unix-failure.js';
 
@@ -45,7 +45,8 @@ export function exchange(start: Starter, request: TransportRequest, options: Req
     call.once('error', (error: NodeJS.ErrnoException) => {
       const stale = call.reusedSocket && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
       const repeatable = request.body === undefined || typeof request.body === 'string' || request.body instanceof Uint8Array;
-      if (mayRetry && stale && repeatable) exchange(start, request, options, false).then(resolve, reject);
+      if (mayRetry && stale && repeatable)
+        exchange(start, request, options, false).then(resolve, (again: unknown) => reject(errorOfRepeated(request.method, error, again)));
       else reject(error);
     });
     send(call, request);

@@ -13,3 +13,7 @@ export function nameServerInErrors(stream: NodeJS.EventEmitter, server: string):
     if (isLostConnection(error)) error.message = lostConnectionText(server);
   });
 }
+
+/** Which error to report when a request was sent again after its connection broke, and failed again. The first attempt may have arrived. */
+export const errorOfRepeated = (method: string, first: unknown, second: unknown): unknown =>
+  method === 'GET' || method === 'HEAD' || (second as Error).name === 'AbortError' ? second : first;

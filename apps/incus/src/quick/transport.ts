@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { isLostConnection } from '@incus/client/lost-connection.js';
+import { errorOfRepeated, isLostConnection } from '@incus/client/lost-connection.js';
 import type { Transport, TransportRequest, Upgraded } from '@incus/client/transport.js';
 import { connectFailure } from '@incus/client/unix-failure.js';
 import { QuickBuffer } from './bytes.js';
@@ -26,7 +26,9 @@ export class UnixTransport implements Transport {
       if (kept === undefined || !isLostConnection(error)) throw connectFailure(error, this.socketPath);
       // The server closed a connection that was idle. Node sends the request again, too.
       this.close();
-      return this.request(request);
+      return this.request(request).catch((again: unknown) => {
+        throw errorOfRepeated(request.method, connectFailure(error, this.socketPath), again);
+      });
     }
     return this.named(this.finish(connection, request, head));
   }
