@@ -1,3 +1,4 @@
+import { pastMs } from '@incus/base/clock.js';
 import { REPLICATION_MAX_AGE } from '@incus/api/instances/replication.js';
 import { replicationIntervalMs, replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
 import { findFinalMarks } from '@incus/db/repositories/cluster/nodes-shutdowns.repository.js';
@@ -15,7 +16,8 @@ export const holdersOf = (plan: ReplicationPlan): NodeRecord[] =>
 /** How much of its changes the copy on a member lacks if the instance ends at this time. */
 export function lossMs(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): number {
   const copy = completeCopies(plan).find((one) => one.nodeId === nodeId);
-  return copy === undefined ? Infinity : isFinal(view, plan, copy) ? 0 : Math.max(0, lostAtMs - Date.parse(copy.takenAt));
+  if (copy !== undefined && isFinal(view, plan, copy)) return 0;
+  return Math.max(0, lostAtMs - (pastMs(copy?.takenAt, lostAtMs) ?? -Infinity));
 }
 
 /** Why healing must not start the copy on a member without asking. */

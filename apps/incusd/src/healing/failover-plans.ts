@@ -107,10 +107,11 @@ export class FailoverPlans {
     const unasked = staysWithMember(plan.instance) ? 'cluster.evacuate keeps it on its member' : choose(lostAtMs);
     const target = typeof unasked === 'string' ? choose(undefined) : unasked;
     if (typeof target === 'string') return noFailover('blocked', target);
+    const lostMs = lossMs(view, plan, target.id, lostAtMs);
     return {
       status: typeof unasked === 'string' ? 'manual' : 'automatic',
       member: target.name,
-      loses_seconds: Math.ceil(lossMs(view, plan, target.id, lostAtMs) / 1000),
+      loses_seconds: lostMs === Infinity ? null : Math.ceil(lostMs / 1000),
       reason: typeof unasked === 'string' ? (needsConsent(view, plan, target.id, lostAtMs) ?? unasked) : '',
       proven_at: null,
     };

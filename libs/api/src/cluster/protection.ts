@@ -28,7 +28,7 @@ export interface FailoverProtection {
   status: FailoverStatus;
   /** Where it would go. Empty: nowhere, or any member reaches it. */
   member: string;
-  /** The changes of so long a time would be lost. Null without a failover. */
+  /** The changes of so long a time would be lost. Null without a failover, and for a copy that a wrong clock has dated. */
   loses_seconds: number | null;
   /** Why it is not `automatic`, or what an automatic one leaves undone. */
   reason: string;

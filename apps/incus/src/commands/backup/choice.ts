@@ -1,3 +1,4 @@
+import { isFromFuture } from '@incus/base/clock.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { textFlag } from '../../cli/flags.js';
@@ -67,6 +68,10 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
   const found = early.findLast(isComplete) ?? early.at(-1);
   if (found === undefined)
     throw new Error(`${none} at or before ${quoted(at)}. ${listed('oldest', backups, backups.slice(0, LISTED_MAX))}`);
+  if (at === '' && own.length > 1 && isFromFuture(Date.parse(found.created_at), Date.now()))
+    throw new Error(
+      `The latest backup is dated in the future, so a clock is wrong. Choose one with --at or --id. ${listed('latest', own, own.slice(-LISTED_MAX))}`,
+    );
   return found;
 }
 

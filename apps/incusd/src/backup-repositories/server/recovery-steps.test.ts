@@ -41,6 +41,12 @@ test('the newer of the two backups decides settings, pool and member', () => {
   ]);
 });
 
+test('a backup from the future is used only if there is no other, and is named', () => {
+  const { steps, notices } = plan([lost('a'), lost('b')], [backup('a', 5), backup('a', 700), backup('b', 700)]);
+  expect(steps.map((step) => step.backup?.id)).toEqual(['a@5', 'b@700']);
+  expect(notices).toEqual([expect.stringContaining('dated in the future'), expect.stringContaining('a@700')]);
+});
+
 test('a backup of an earlier instance of the same name is not restored', () => {
   expect(plan([lost('web', { createdAt: day(1) })], [backup('web', 5)])).toEqual({
     steps: [],

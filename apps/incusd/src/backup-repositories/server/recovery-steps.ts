@@ -1,4 +1,5 @@
 /** Matches what the lost servers had with the backups and with what is restored already. Pure. */
+import { isFromFuture } from '@incus/base/clock.js';
 import type { RecoveryStep } from '@incus/api/storage/backup-recovery.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -57,7 +58,8 @@ export function recoverySteps(facts: RecoveryFacts): {
   readonly notices: string[];
   readonly lost: string[];
 } {
-  const { wanted, unknown, deleted } = match(facts);
+  const future = new Set(fromFuture(facts));
+  const { wanted, unknown, deleted } = match({ ...facts, backups: facts.backups.filter((backup) => !future.has(backup)) });
   const lost: string[] = [];
   const places = new Set<string>();
   const isAtHome = ({ member }: Wanted): number => Number(facts.targetOf(member) === member);
@@ -84,10 +86,21 @@ export function recoverySteps(facts: RecoveryFacts): {
     lost,
     notices: [
       ...section(`These have no backup${facts.recovery.until ? ` up to ${facts.recovery.until}` : ''}, and are lost:`, lost),
+      ...section(
+        'These backups are dated in the future, so earlier ones are used. Check the clock of this server:',
+        [...future].map((backup) => `${labelOf(namedOf(backup))}: ${backup.id.slice(0, 8)} of ${backup.created_at}`),
+      ),
       ...section('These are newer than the backup of the server. They are restored, but not started:', unknown.map(labelOf)),
       ...section('These were deleted before the backup of the server. "incus backup restore" brings one back:', deleted),
     ],
   };
+}
+
+/** Those that a wrong clock has dated, and that would pass for the latest. One is better than none, so a series keeps them if it has no other. */
+function fromFuture({ recovery, backups }: RecoveryFacts): FoundBackup[] {
+  const isFuture = ({ created_at: time }: FoundBackup): boolean => isFromFuture(Date.parse(time), Date.parse(recovery.beganAt));
+  const valid = new Set(backups.filter((backup) => !isFuture(backup)).map(({ series }) => series));
+  return backups.filter((backup) => isFuture(backup) && valid.has(backup.series));
 }
 
 const taken = ({ backup }: Wanted): string =>

@@ -62,7 +62,7 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
   const planned = new Map(
     listings.map((listing) => [
       listing.repository.name,
-      { ...listing, chosen: chosenBackups(objects, listing), holders: holdersOf(holders, listing.contents?.backups ?? []) },
+      { ...listing, chosen: chosenBackups(objects, listing, nowMs), holders: holdersOf(holders, listing.contents?.backups ?? []) },
     ]),
   );
   const outlookFor = (object: Known): ObjectOutlook => {
@@ -106,11 +106,15 @@ const NO_POINT = { restorableTo: undefined, backup: undefined };
 /** No backup is newer than the present database, whatever a clock has said. */
 const END_OF_TIME = '9999-01-01T00:00:00Z';
 
-function chosenBackups(objects: readonly Known[], { repository, contents }: Listing): Map<Known | undefined, FoundBackup | undefined> {
+function chosenBackups(
+  objects: readonly Known[],
+  { repository, contents }: Listing,
+  nowMs: number,
+): Map<Known | undefined, FoundBackup | undefined> {
   const backups = (contents?.usable ?? []).filter(({ type }) => type !== 'server').map((one) => ({ ...one, repository: repository.name }));
   const byId = new Map(backups.map((backup) => [backup.id, backup]));
   const { steps } = recoverySteps({
-    recovery: { kind: 'recovery', backedUpAt: END_OF_TIME, beganAt: END_OF_TIME, notices: [] },
+    recovery: { kind: 'recovery', backedUpAt: END_OF_TIME, beganAt: new Date(nowMs).toISOString(), notices: [] },
     objects: objects.map((object, index) => ({ ...object, id: index + 1, state: 'pending' })),
     ...{ backups, targetOf: (member) => member, existing: () => undefined },
   });
