@@ -33,6 +33,7 @@ import { ImageReplication } from './images/image-replication.js';
 import { ImageSweeper } from './images/image-sweeper.js';
 import { ImageRefreshScheduler } from './images/remote/image-refresh-scheduler.js';
 import { sftpRoute } from './files/sftp.upgrade.js';
+import { InstanceRuntime } from './instances/core/instance-runtime.js';
 import { InstanceFiles } from './instances/files/instance-files.js';
 import { LiveConnections } from './instances/migration/live/live-connections.js';
 import { MoveReception } from './instances/migration/move/move-reception.service.js';
@@ -266,6 +267,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     {
       async stop({ host }) {
         if (host) {
+          nest.get(InstanceRuntime).isHostStopping = true;
           await autostart.stopAll();
           await shutdown.sendLastUpdates(server.shutdownPatienceMs);
           await nest.get(NetworksReconciler).shutdown();

@@ -37,6 +37,8 @@ const ELSEWHERE = [
   '/instances/{instance}/nvram',
   // Needs restic: `test/system/backup-repositories.test.ts`.
   '/x-backup-repositories/{nothing}',
+  // `notifications.test.ts`.
+  '/x-notification-targets/{nothing}',
   // Only its configuration is merged, as in Incus: `network-acls.test.ts`.
   '/network-acls/{nothing}',
   '',

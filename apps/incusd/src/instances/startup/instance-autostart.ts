@@ -39,7 +39,6 @@ export class InstanceAutostart {
 
   /** For a host shutdown. Higher `boot.stop.priority` stops first; equal priorities stop in parallel. */
   async stopAll(): Promise<void> {
-    this.runtime.isHostStopping = true;
     // The stop waits for a start that is under way.
     const running = this.own().filter(({ id }) => this.runtime.isRunning(id) || /start$/.test(this.runtime.activity(id) ?? ''));
     const order = [...new Set(running.map(stopPriority))].sort((a, b) => b - a);
