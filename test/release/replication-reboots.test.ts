@@ -77,6 +77,10 @@ test('the status follows the copy on the disk, and the quorum', async () => {
   expect(pair.ok('query', '--raw', '/1.0/metrics')).toMatch(/incus_protection_failover_possible\{name="web".*\} 1/);
 });
 
+test('admin verify finds nothing on two servers and a witness', () => {
+  expect(pair.member('m1').incus(['admin', 'verify'], { client: 'ours' })).toMatchObject({ status: 0 });
+});
+
 test('a long shutdown loses nothing, leaves no snapshot, and the returned server takes the next failover', async () => {
   pair.ok('launch', 'bb', 'plain', '--storage', 'dir', '--target', 'm1', '-c', 'boot.host_shutdown_timeout=1');
   for (const [lost, heir] of [['m1', 'm2'] as const, ['m2', 'm1'] as const]) {

@@ -87,8 +87,13 @@ export class FailoverPlans {
     const name = quote(node.name);
     if (healingThresholdMs(globalConfigNow(this.store)) === undefined) return HEALING_OFF;
     if (node.state === 'evacuated') return noFailover('none', `Member ${name} is evacuated`);
-    if (!keepsQuorumWithout(this.store.log.status(), nodesNow(this.store), [node.id]))
-      return noFailover('blocked', `The cluster has no quorum without ${name}`);
+    const [status, nodes] = [this.store.log.status(), nodesNow(this.store)];
+    if (!keepsQuorumWithout(status, nodes, [node.id])) {
+      const silent = new Set(status.members.flatMap(({ id, reachable }) => (reachable ? [] : [id])));
+      const away = nodes.filter(({ id, identity }) => id !== node.id && silent.has(identity?.member ?? '')).map((one) => quote(one.name));
+      const remedy = away.length === 0 ? 'Add a third member' : `Bring back ${away.join(', ')}`;
+      return noFailover('blocked', `The cluster would have no quorum without ${name}. ${remedy}`);
+    }
     const hasLease = this.store.readNow((view) => findLeaseMs(view, node.id)) !== undefined;
     return hasLease ? undefined : noFailover('blocked', `Member ${name} has no lease, so nothing proves that its instances have stopped`);
   }

@@ -48,6 +48,7 @@ export class PoolComparison {
 
   /** @param withShared Also what belongs to no member, in the pools that all share. */
   async compare(withShared: boolean): Promise<Difference[]> {
+    if (this.thisMember.isWitness) return [];
     const differences: Difference[] = [];
     for (const name of this.mounts.namesWithVolumes) {
       try {

@@ -20,7 +20,7 @@ const restoresOf = (outlook: ObjectOutlook | undefined): RestoreProtection[] =>
   (outlook?.points ?? []).map(({ repository, restorableTo, backup, problem, leftOut, isOverdue, drill }) => ({
     ...{ repository, restorable_to: restorableTo ?? null, backup: backup ?? '', problem: problem || (outlook?.omission ?? '') },
     ...{ left_out: leftOut.map(({ pool, name }) => `${pool}/${name}`), overdue: isOverdue },
-    ...{ proven_at: drill?.passedAt ?? null, drill_error: drill?.error ?? '' },
+    ...{ proven_at: (restorableTo && drill?.passedAt) ?? null, drill_error: drill?.error ?? '' },
   }));
 
 /** @param failovers By the ID of the instance. @param backups Undefined: nothing is known about them. */

@@ -1,23 +1,25 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, invalid } from '@incus/base/fault.js';
+import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import type { MemberReboot } from '@incus/api/cluster/reboot.js';
 import { quote } from '@incus/api/values/go-text.js';
 import {
   cancelPendingReboots,
-  changeReboot,
   listReboots,
   type RebootRecord,
   replaceReboots,
 } from '@incus/db/repositories/cluster/nodes-reboots.repository.js';
-import { getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MembersService } from '../cluster/members/members.service.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 
-const hasBegun = ({ status }: RebootRecord): boolean => ['evacuating', 'rebooting', 'restoring'].includes(status);
 const isUnderway = (rows: readonly RebootRecord[]): boolean => rows.some(({ status }) => !['done', 'failed', 'cancelled'].includes(status));
+
+function unknownMember(name: string): never {
+  throw notFound(`Cluster member ${quote(name)} not found`);
+}
 
 /** `/1.0/x-reboot`. It only writes the list: `OwnReboot` of each member does the work. */
 @Injectable()
@@ -42,7 +44,7 @@ export class RebootsService {
     const order = names.length > 0 ? names : [...this.peers.others().map(({ name }) => name), this.thisMember.name];
     await this.store.transaction(async (tx) => {
       if (isUnderway(listReboots(tx))) throw conflict('A rolling reboot is running. Wait for it, or run "incus cluster reboot --cancel"');
-      const nodes = order.map((name) => getNode(tx, name));
+      const nodes = order.map((name) => findNode(tx, name) ?? unknownMember(name));
       for (const node of nodes) this.requireInService(node);
       replaceReboots(
         tx,
@@ -51,19 +53,12 @@ export class RebootsService {
     });
   }
 
-  /** A member that has begun and answers finishes its own reboot. */
+  /** A member that has begun finishes its own reboot. */
   async cancel(): Promise<void> {
     this.requireAvailable();
-    const isAway = ({ nodeId }: RebootRecord): boolean =>
-      this.peers.others().some((node) => node.id === nodeId && !this.peers.isReachable(node));
     await this.store.transaction(async (tx) => {
-      const rows = listReboots(tx);
-      if (!isUnderway(rows)) throw invalid('No rolling reboot is running');
+      if (!isUnderway(listReboots(tx))) throw invalid('No rolling reboot is running');
       cancelPendingReboots(tx);
-      for (const row of rows) {
-        if (hasBegun(row) && isAway(row))
-          changeReboot(tx, row, { status: 'failed', message: `Cancelled. Run "incus cluster restore ${row.member}" when it is back` });
-      }
     });
   }
 

@@ -5,7 +5,7 @@
  * |---|---|
  * | `GET /1.0/x-reboot` | Lists the {@link MemberReboot}s of the running or the last rolling reboot, in their order |
  * | `POST /1.0/x-reboot` with {@link RebootPost} | Begins one. The members carry it out themselves, so it needs no client |
- * | `DELETE /1.0/x-reboot` | Cancels the reboots that have not begun, and gives up on a member that has not come back |
+ * | `DELETE /1.0/x-reboot` | Cancels the reboots that have not begun |
  */
 
 /**

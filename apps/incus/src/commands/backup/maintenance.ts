@@ -55,9 +55,13 @@ export const prune = command({
     const { client, url, names } = await locate(REPOSITORY, cli, args);
     if (flags['dry-run']) {
       await client.requireExtension(SETS_EXTENSION);
-      const { value } = await client.get<RepositoryBackup[]>(`${url}/expired`);
-      if (value.length === 0) return printLine('No backup would be deleted');
-      const columns = parseColumns(COLUMNS, 'eintT');
+      const { value: found } = await client.get<RepositoryBackup[]>(`${url}/expired`);
+      if (found.length === 0) return printLine('No backup would be deleted');
+      // Only the list knows whose backup each is now.
+      const { value: all } = await client.get<RepositoryBackup[]>(`${url}/backups`, { query: { recursion: 1, 'all-projects': 'true' } });
+      const owners = new Map(all.map(({ id, owner }) => [id, owner]));
+      const value = found.map((backup) => ({ ...backup, owner: owners.get(backup.id) ?? null }));
+      const columns = parseColumns(COLUMNS, 'eintTN');
       return printListing('table', {
         header: columns.map(({ name }) => name),
         rows: rowsOf(columns, value),
