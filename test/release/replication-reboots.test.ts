@@ -74,7 +74,7 @@ test('the status follows the copy on the disk, and the quorum', async () => {
   await until(() => failover().includes('no quorum without'), WAIT_MS, 'the witness to be missed');
   await pair.member('w').launch();
   await until(() => failover().includes('AUTOMATIC'), WAIT_MS, 'the witness to be back');
-  expect(pair.ok('query', '--raw', '/1.0/metrics')).toMatch(/incus_protection_failover_possible\{name="web".*\} 1/);
+  expect(pair.ok('query', '--raw', '/1.0/metrics')).toMatch(/incus_protection_failover_possible\{.*name="web"\} 1/);
 });
 
 test('admin verify finds nothing on two servers and a witness', () => {

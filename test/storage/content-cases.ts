@@ -87,8 +87,8 @@ const WAYS: Record<Exclude<Method, BringsNoFiles | ForVmsOnly | BetweenMembers>,
     return [bed.pathOf(source)];
   },
   'transfers.replicate': async ({ bed, pool, source, target }) => {
-    // Between pools it needs the driver's own streams.
-    if (bed.driver.transfers.replicate === undefined || bed.driver.backups === undefined) return [];
+    // Only ZFS does it between pools.
+    if (bed.driver.transfers.replicate === undefined || bed.driver.definition.name !== 'zfs') return [];
     const other = await Bed.make(bed.kind, bed.place, 'origin');
     try {
       await other.driver.volumes.create(other.pool, source, never);
