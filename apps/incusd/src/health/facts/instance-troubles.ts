@@ -37,7 +37,9 @@ export class InstanceTroubles {
     const isSettled = lifecycle.phase === 'ready' && !lifecycle.instancesAreStarting && !this.thisMember.isEvacuated;
     return this.started(this.store).flatMap(({ id, project, name, startsWithHost }): InstanceTrouble[] => {
       if (runtime.isFailing(id)) return [{ project, name, state: 'failing' }];
-      const isDown = isSettled && startsWithHost && !runtime.isRunning(id) && !runtime.isBusy(id);
+      // Writing backup.yaml starts nothing, and must not make the finding flicker.
+      const isBusy = runtime.isBusy(id) && runtime.activity(id) !== 'describe';
+      const isDown = isSettled && startsWithHost && !runtime.isRunning(id) && !isBusy;
       return isDown ? [{ project, name, state: 'stopped' }] : [];
     });
   }
