@@ -1,6 +1,6 @@
 /** The end of a round: every snapshot, export and backup must restore, and then everything must be deletable. */
 import type { Protection } from '@incus/api/cluster/protection.js';
-import { isDependent, profileNamesOf, savedInstancesOf } from './relations.js';
+import { countsAsMounted, isDependent, profileNamesOf, savedInstancesOf } from './relations.js';
 import type { Command } from './script.js';
 import { deleteRepository, addRepository, restorableVolumes, restoreInstanceBackup, restoreVolumeBackup } from './steps/backups.js';
 import { deleteBucket, importBucket } from './steps/buckets.js';
@@ -39,7 +39,7 @@ function* snapshots(now: Now): Steps {
   for (const instance of Object.values(now().world.instances))
     for (const snapshot of Object.keys(instance.snapshots)) yield ['restore', restoreInstance(instance, snapshot)];
   for (const volume of Object.values(now().world.volumes))
-    if (!isDependent(now().world, volumeKey(volume)))
+    if (!isDependent(now().world, volumeKey(volume)) && !countsAsMounted(now().world, volumeKey(volume)))
       for (const snapshot of Object.keys(volume.snapshots)) yield ['restore a volume', restoreVolume(volume, snapshot)];
 }
 

@@ -50,9 +50,9 @@ export class OutageRun {
     await this.setHealing(THRESHOLD_S, MEMBERS.length);
     const exact = await this.sync();
     this.promised = await this.cluster.api(this.via).get<Protection[]>('/1.0/x-protection?all-projects=true');
-    const broken = await this.lose()
-      .then(() => this.awaitFailovers())
-      .finally(() => this.bringBack());
+    await this.lose();
+    const broken = await this.awaitFailovers();
+    await this.bringBack();
     await this.setHealing(0, 0);
     await this.untilCount("replicas WHERE state <> 'copy'", 0);
     await untilIdle(this.cluster, MEMBERS);
@@ -110,7 +110,10 @@ export class OutageRun {
         const [key, now] = [instanceKey(one), listed.find(({ project, name }) => project === one.project && name === one.name)];
         // Several instances of a shared pool are spread with regard to those that have failed over before them, and the last
         // updates of a reboot change which copy is the newest.
-        const isThere = one.failover.loses_seconds === 0 || this.outage.kind === 'reboot' ? now?.location !== lost : now?.location === one.failover.member;
+        const isThere =
+          one.failover.loses_seconds === 0 || this.outage.kind === 'reboot'
+            ? now?.location !== lost
+            : now?.location === one.failover.member;
         const runs = this.before.instances[key]?.status !== 'Running' || one.failover.reason !== '' || now?.status === 'Running';
         return isThere && runs ? [] : `${key} was to fail over to ${one.failover.member}, and is ${now?.status} on ${now?.location}`;
       });
