@@ -17,7 +17,8 @@ eventually() {
   done
 }
 resets() { [ "$(dmesg | grep -c 'Reboot ignored')" = "$1" ]; }
-is() { [ "$(</sys/class/watchdog/watchdog0/state)" = "$1" ]; }
+is_armed() { grep -qsx armed "$INCUS_DIR/run/watchdog-state"; }
+is_off() { [ ! -e "$INCUS_DIR/run/watchdog-state" ]; }
 warns() { incus warning list --format json | grep -q -- "$1"; }
 promises() { incus admin sql global 'SELECT lease_ms FROM nodes_leases' | grep -q "$1"; }
 fence() { cut -d ' ' -f 1 "$INCUS_DIR/run/fence"; }
@@ -33,7 +34,7 @@ eventually warns 'No such file'
 echo 'passed: a missing device is reported'
 
 modprobe softdog soft_noboot=1
-eventually is active
+eventually is_armed
 eventually promises 24000
 kill "$daemon"
 wait "$daemon"
@@ -45,18 +46,19 @@ kill -9 "$(fence)"
 eventually resets 1
 echo 'passed: a dead fence resets the host'
 
+rm "$INCUS_DIR/run/watchdog-state"
 start_daemon
-eventually is active
+eventually is_armed
 kill -STOP "$daemon"
 kill "$(fence)"
-eventually is inactive
+eventually is_off
 kill -CONT "$daemon"
-eventually is active
+eventually is_armed
 echo 'passed: SIGTERM turns it off, and the next fence turns it on'
 
 incus admin shutdown
 wait "$daemon"
-is inactive
+is_off
 kill -9 "$(fence)"
 outlasts_timeout
 resets 1

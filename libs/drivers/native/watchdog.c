@@ -20,8 +20,8 @@
 #define RETRY_S 5
 
 static int device = -1;
-/* The content of RUN-DIR/watchdog that was last acted on, and when. */
-static char request[256];
+/* The content of RUN-DIR/watchdog that was last acted on, and when. No content equals the first, so the state of a dead fence goes. */
+static char request[256] = "?";
 static time_t acted_at;
 
 static void tell(const char *run_dir, const char *state, const char *cause)
