@@ -16,7 +16,7 @@ eventually() {
     sleep 0.5
   done
 }
-resets() { [ "$(dmesg | grep -c 'Reboot ignored')" = "$1" ]; }
+resets() { [ "$(dmesg | grep -c 'Reboot ignored' || true)" = "$1" ]; }
 is_armed() { grep -qsx armed "$INCUS_DIR/run/watchdog-state"; }
 is_off() { [ ! -e "$INCUS_DIR/run/watchdog-state" ]; }
 warns() { incus warning list --format json | grep -q -- "$1"; }
