@@ -137,11 +137,27 @@ const eventOf = ({ project, lifecycle, atMs, location }: CommittedEvent): Event 
   ...(project === '' ? {} : { project }),
 });
 
-/** The events of the history that a subscription would have been given. */
-export const missedEvents = (commits: readonly Commit[], subscription: Interest): Event[] =>
-  commits
-    .flatMap(({ events, revision }) => events.map((event) => ({ ...eventOf(event), revision })))
-    .filter((event) => isFor(subscription, event));
+/**
+ * The events of the history that a subscription would have been given. The listener's rights name today's projects, so each event is
+ * judged by the name that its project has now. Those of a deleted project count as the server's.
+ * @param commits Up to the present.
+ */
+export function missedEvents(commits: readonly Commit[], { mayView, ...interest }: Interest): Event[] {
+  /** By their names at the time of the event. */
+  const namesNow = new Map<string, string>();
+  const missed: Event[] = [];
+  for (const { events, revision } of commits.toReversed())
+    for (const committed of events.toReversed()) {
+      const { project, lifecycle } = committed;
+      if (lifecycle.action === 'project-deleted') namesNow.set(project, '');
+      const now = namesNow.get(project) ?? project;
+      if (lifecycle.action === 'project-renamed') namesNow.set(String(lifecycle.context?.['old_name']), now);
+      const event = { ...eventOf(committed), revision };
+      const isWanted = isFor(interest, event) || isFor(interest, { ...event, project: now });
+      if (isWanted && (mayView?.(now) ?? true)) missed.push(event);
+    }
+  return missed.reverse();
+}
 
 export const EventHubOf = port('EventHub');
 

@@ -78,6 +78,9 @@ export class Operation {
   private settle!: () => void;
   /** Resolves when the status is final. */
   readonly done: Promise<void>;
+  /** The present name of its project. Empty for the server's own, and once the project is deleted. */
+  project: string;
+  private isDisowned = false;
 
   constructor(
     readonly id: string,
@@ -87,6 +90,7 @@ export class Operation {
     private readonly now: () => number,
     private readonly changed: (operation: Operation) => void,
   ) {
+    this.project = spec.project;
     this.cancellableNow = spec.cancellable === true;
     this.createdAt = this.updatedAt = new Date(now()).toISOString();
     this.metadataNow = { ...spec.metadata };
@@ -95,13 +99,14 @@ export class Operation {
     });
   }
 
-  get project(): string {
-    return this.spec.project;
-  }
-
   /** See {@link ownerNameOf}. */
   get owner(): string | undefined {
-    return this.caller && ownerNameOf(this.caller);
+    return this.isDisowned ? undefined : this.caller && ownerNameOf(this.caller);
+  }
+
+  /** Its caller no longer exists, and a different one may get that name. */
+  disown(): void {
+    this.isDisowned = true;
   }
 
   /** An exec or console session. */
@@ -215,7 +220,8 @@ export class Operation {
     // Both are 500 in the contract.
     if (this.spec.connect === undefined) throw new Fault('internal', 'Only websocket operations can be connected');
     if (this.isFinal && this.spec.welcomesLate?.(secret) !== true) throw new Fault('internal', 'Only running operations can be connected');
-    if (this.spec.onlyForItsCaller === true && !isSame(by, this.caller)) throw new Fault('forbidden', 'Requestor mismatch');
+    if (this.spec.onlyForItsCaller === true && (this.isDisowned || !isSame(by, this.caller)))
+      throw new Fault('forbidden', 'Requestor mismatch');
     await this.spec.connect(secret, accept);
   }
 

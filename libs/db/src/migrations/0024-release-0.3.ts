@@ -28,6 +28,11 @@ export const migration: Migration = {
   CREATE INDEX instances_devices_config_source_idx ON instances_devices_config (value) WHERE key = 'source';
   CREATE INDEX profiles_devices_config_source_idx ON profiles_devices_config (value) WHERE key = 'source';
   CREATE INDEX instances_snapshots_devices_config_source_idx ON instances_snapshots_devices_config (value) WHERE key = 'source';
+  CREATE TABLE projects_upgrade_names (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, project_id INTEGER NOT NULL, name TEXT NOT NULL,
+    UNIQUE (project_id), FOREIGN KEY (project_id) REFERENCES projects (id) ON DELETE CASCADE);
+  INSERT INTO projects_upgrade_names (project_id, name) SELECT id, name FROM projects WHERE name <> 'default' ORDER BY id;
+  CREATE TABLE auth_former_users (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, departures INTEGER NOT NULL,
+    UNIQUE (name));
   CREATE TABLE notification_targets (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, type TEXT NOT NULL,
     description TEXT NOT NULL, config TEXT NOT NULL, secrets TEXT NOT NULL, reported TEXT NOT NULL, revision INTEGER NOT NULL,
     error TEXT NOT NULL, UNIQUE (name));

@@ -31,6 +31,7 @@ const STAYS = [
   'instances_failovers',
   'instances_moves',
   'lease_exemptions',
+  'projects_upgrade_names',
   'warnings',
 ];
 

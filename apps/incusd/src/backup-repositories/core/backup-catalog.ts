@@ -15,7 +15,7 @@ import { holdersOf } from './series.js';
 import { WRITER_KEY } from './repository-config.js';
 import { repositoryAllowed } from '@incus/api/projects/project-restrictions.js';
 import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
-import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
+import { listProjects, projectsByUpgradeName } from '@incus/db/repositories/projects/projects.repository.js';
 
 export interface FoundBackup {
   readonly repository: BackupRepositoryRecord;
@@ -63,7 +63,12 @@ export class BackupCatalog {
       const holders = holdersOf(listSeriesHolders(view), contents.backups);
       const projects = listProjects(view);
       const given = new Set(projects.flatMap((one) => (repositoryAllowed(one.config, name) ? one.name : [])));
-      const here = { cluster: this.store.cluster, writer: repository.config[WRITER_KEY] ?? '', projects };
+      const here = {
+        cluster: this.store.cluster,
+        writer: repository.config[WRITER_KEY] ?? '',
+        projects,
+        byUpgradeName: projectsByUpgradeName(view),
+      };
       return contents.backups.flatMap((listed) => {
         const holder = listed.foreign === true ? undefined : holders.get(listed.series);
         const project = presentProjectOf(listed, homes.get(listed.id), here);

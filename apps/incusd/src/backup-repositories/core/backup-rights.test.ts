@@ -29,6 +29,7 @@ test('backups follow the rename of their project, and a different project of its
   const here = {
     cluster,
     writer: 'own',
+    byUpgradeName: new Map([['shop', 'renamed']]),
     projects: [
       { id: 2, name: 'renamed' },
       { id: 3, name: 'shop' },
@@ -40,5 +41,6 @@ test('backups follow the rename of their project, and a different project of its
   const beforeRecovery = 'a'.repeat(16) + 'b'.repeat(16);
   expect([2, 3].map((projectId) => projectOf({ cluster: beforeRecovery, projectId }))).toEqual([undefined, 'shop']);
   expect(projectOf({ cluster: 'c'.repeat(32), projectId: 3 }, 'other')).toBeUndefined();
-  expect(projectOf(undefined)).toBe('shop');
+  expect(projectOf(undefined)).toBe('renamed');
+  expect(presentProjectOf({ project: 'renamed', writer: 'own' }, undefined, here)).toBeUndefined();
 });

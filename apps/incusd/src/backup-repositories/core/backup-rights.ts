@@ -27,9 +27,14 @@ const entitlementFor = ({ type }: Pick<SubjectName, 'type'>) =>
 export function presentProjectOf(
   { project, writer }: Pick<RepositoryBackup, 'project' | 'writer'>,
   home: Home | undefined,
-  here: { readonly cluster: string; readonly writer: string; readonly projects: readonly { readonly id: number; readonly name: string }[] },
+  here: {
+    readonly cluster: string;
+    readonly writer: string;
+    readonly projects: readonly { readonly id: number; readonly name: string }[];
+    readonly byUpgradeName: ReadonlyMap<string, string>;
+  },
 ): string | undefined {
-  if (home === undefined) return project;
+  if (home === undefined) return here.byUpgradeName.get(project);
   if (!isSameLineage(home.cluster, here.cluster)) return writer === here.writer ? project : undefined;
   const name = here.projects.find(({ id }) => id === home.projectId)?.name;
   // A database that is restored from an earlier state gives the same IDs to different projects.

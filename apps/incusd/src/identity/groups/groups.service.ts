@@ -99,7 +99,7 @@ export class AuthGroupsService {
     await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
       updateAuthGroup(tx, group.id, this.gated(contentOf(tx, change(render(group)), group)));
-      if (hasUsers(group)) forgetUsersWithoutGroup(tx);
+      forgetUsersWithoutGroup(tx, usersOf(group));
       tx.emit(groupEvent(caller, 'updated', name));
     });
   }
@@ -116,13 +116,13 @@ export class AuthGroupsService {
     await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
       deleteAuthGroup(tx, group.id);
-      if (hasUsers(group)) forgetUsersWithoutGroup(tx);
+      forgetUsersWithoutGroup(tx, usersOf(group));
       tx.emit(groupEvent(caller, 'deleted', name));
     });
   }
 
   private gated(content: AuthGroupContent): AuthGroupContent {
-    if (hasUsers(content)) this.peers.gate.require('browserLogins', 'add a member user/NAME to a group');
+    if (usersOf(content).length > 0) this.peers.gate.require('browserLogins', 'add a member user/NAME to a group');
     return content;
   }
 }
@@ -131,7 +131,7 @@ export class AuthGroupsService {
 const hasOpenOidc = (config: ServerConfigValues): boolean =>
   config.text(MODE) === '' && (routeOf(config, 'oidc').route ?? 'allow') === 'allow' && openFgaSettings(config) === undefined;
 
-const hasUsers = ({ members }: AuthGroupContent): boolean => members.some(({ kind }) => kind === 'user');
+const usersOf = ({ members }: AuthGroupContent): string[] => members.flatMap(({ kind, name }) => (kind === 'user' ? name : []));
 
 const idOf = ({ kind, name }: GroupMember): string => `${kind}/${name}`;
 

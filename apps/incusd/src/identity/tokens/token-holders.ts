@@ -24,7 +24,7 @@ export const hashOf = (secret: string): string => createHash('sha256').update(se
 export class TokenHolders {
   /** When each token's use was last recorded, or tried to be, by key. */
   private readonly recordedAtMs = new Map<number, number>();
-  private readonly expiries = new Map<string, NodeJS.Timeout>();
+  private readonly expiries = new Map<number, NodeJS.Timeout>();
 
   constructor(
     private readonly store: Store,
@@ -35,26 +35,28 @@ export class TokenHolders {
 
   /** @throws Fault `unauthenticated` */
   holder(secret: string, request: IncomingMessage, response: ServerResponse | undefined): Identity {
-    const token = this.groups.token(hashOf(secret));
+    const secretHash = hashOf(secret);
+    const token = this.groups.token(secretHash);
     if (token === undefined) throw new Fault('unauthenticated', 'Failed to authenticate: this token is unknown or was deleted');
-    const { name, expiresAt } = token;
+    const { id, name, expiresAt } = token;
     const leftMs = expiresAt === undefined ? Number.POSITIVE_INFINITY : Date.parse(expiresAt) - this.nowMs();
     if (leftMs <= 0) throw new Fault('unauthenticated', `Failed to authenticate: token ${quote(name)} expired at ${expiresAt ?? ''}`);
     const subject = { kind: 'token', name } as const;
     const roles: RolesOfGroups = this.groups.admit(subject, request, response) ?? this.groups.of([]);
-    if (leftMs < TIMER_MAX_MS && !this.expiries.has(name))
+    if (leftMs < TIMER_MAX_MS && !this.expiries.has(id))
       this.expiries.set(
-        name,
-        clock.after(leftMs, () => this.expire(name)),
+        id,
+        clock.after(leftMs, () => this.expire(id, secretHash)),
       );
     this.recordUse(token);
     return { kind: 'token', name, roles };
   }
 
-  /** Expiry closes the token's connections. */
-  private expire(name: string): void {
-    this.expiries.delete(name);
-    this.groups.end({ kind: 'token', name });
+  /** Expiry closes the token's connections, but not those of a later token of its name. */
+  private expire(id: number, secretHash: string): void {
+    this.expiries.delete(id);
+    const token = this.groups.token(secretHash);
+    if (token !== undefined) this.groups.end({ kind: 'token', name: token.name });
   }
 
   private recordUse({ id, name, lastUsedAt }: AuthTokenRecord): void {

@@ -28,6 +28,8 @@ const EntrySchema = z.object({
   /** Names can be changed and used again, so the project is known by its key in the database of one cluster. */
   project: z.object({ name: z.string(), id: z.number().optional(), cluster: z.string() }),
   requestor: z.object({ username: z.string(), protocol: z.string(), address: z.string() }).optional(),
+  /** See `name-holder.ts`. */
+  holder: z.string().optional(),
   isConfidential: z.boolean().optional(),
   /** Of the random secret with which an untrusted client may wait for the operation. */
   secretHash: z.string().optional(),
@@ -55,7 +57,10 @@ export const hashOf = (secret: string): string => createHash('sha256').update(se
 
 const shortened = (text: string): string => (text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text);
 
-export function entryOf(operation: Operation, project: HistoryEntry['project']): HistoryEntry {
+/** Whose an operation is, by IDs. It is found when the operation begins. */
+export type Belonging = Pick<HistoryEntry, 'project' | 'holder'>;
+
+export function entryOf(operation: Operation, { project, holder }: Belonging): HistoryEntry {
   const record = operation.render();
   const failure = failureAnswerOf(operation);
   // The texts of refused work are fixed, and clients compare them.
@@ -74,6 +79,7 @@ export function entryOf(operation: Operation, project: HistoryEntry['project']):
       err: clean(record.err),
     },
     project,
+    holder,
     requestor: operation.caller?.requestor,
     isConfidential: operation.isConfidential || undefined,
     secretHash: typeof secret === 'string' ? hashOf(secret) : undefined,

@@ -3,17 +3,19 @@ import type { Caller } from '../../access/caller.js';
 import { ownerNameOf } from '../../access/operation-rights.js';
 import { controls, type Guarded, isShown } from '../operation-access.js';
 import type { HistoryEntry } from './history-entry.js';
+import { isSameHolder, type NameHolder } from './name-holder.js';
 
 /** The history as one caller sees it during one request. */
 export class HistoryView {
   /** A decision may run a scriptlet, and thousands of entries share a few. */
   private readonly decisions = new Map<string, { readonly isShown: boolean; readonly controls: boolean }>();
 
-  /** @param projects The names of today's projects in `cluster`, by their keys. */
+  /** @param projects The names of today's projects in `cluster`, by their keys. @param holder Of the caller's name. */
   constructor(
     private readonly caller: Caller,
     private readonly cluster: string,
     private readonly projects: ReadonlyMap<number, string>,
+    private readonly holder: NameHolder,
   ) {}
 
   /** Whether it belongs in the list of the caller's project. A deleted project's operations are in the list of all projects only. */
@@ -28,7 +30,7 @@ export class HistoryView {
     const project = this.projectNow(entry);
     // No project gives access to the operations of a deleted one, as to those of the server itself.
     const guarded = {
-      owner: requestor && ownerNameOf({ requestor }),
+      owner: requestor && isSameHolder(this.holder, entry.holder, entry.operation.created_at) ? ownerNameOf({ requestor }) : undefined,
       project: project ?? '',
       isConfidential: entry.isConfidential === true,
     };

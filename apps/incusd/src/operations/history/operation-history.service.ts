@@ -15,10 +15,11 @@ import { nodeOfOperation } from '../../member/operation-id.js';
 import { StoreOf } from '../../store.port.js';
 import type { Operation } from '../operation.js';
 import { OperationsService } from '../operations.service.js';
-import { asInterrupted, entryInLine, entryOf, hashOf, type HistoryEntry, idInLine, lineOf } from './history-entry.js';
+import { asInterrupted, type Belonging, entryInLine, entryOf, hashOf, type HistoryEntry, idInLine, lineOf } from './history-entry.js';
 import { type HistoryFile, HistoryFiles } from './history-files.js';
 import { type HistoryQuery, latest, positionOf } from './history-query.js';
 import { HistoryView } from './history-view.js';
+import { holderOf } from './name-holder.js';
 import { ScanQueue } from './scan-queue.js';
 import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
@@ -30,6 +31,8 @@ const RECENT_MS = 3600_000;
 const RECENT_MAX = 5000;
 /** The times of files come from a coarser clock. */
 const FILE_TIME_LAG_MS = 1000;
+
+const NAME_TABLES: ReadonlySet<string> = new Set(['projects', 'auth_tokens', 'auth_former_users']);
 
 const endMsOf = ({ operation }: HistoryEntry): number => Date.parse(operation.updated_at);
 
@@ -48,7 +51,7 @@ export class OperationHistory {
   private restartEndsMs = Number.POSITIVE_INFINITY;
 
   constructor(
-    @Inject(OperationsService) operations: OperationsService,
+    @Inject(OperationsService) private readonly operations: OperationsService,
     @StoreOf private readonly store: Store,
     @Settings settings: Settings,
     @TrustedClockOf trustedClock: TrustedClock,
@@ -64,6 +67,8 @@ export class OperationHistory {
       },
     });
     operations.onBeginOrEnd = (operation) => this.record(operation);
+    const follow = (): void => this.followNames();
+    store.watch(({ changes }) => void (changes.some(({ table }) => NAME_TABLES.has(table)) && follow()), { onGap: follow });
   }
 
   start(): void {
@@ -154,9 +159,9 @@ export class OperationHistory {
   private record(operation: Operation): void {
     if (!operation.isWork) return;
     try {
-      const project = this.running.get(operation.id)?.project ?? this.identify(operation.project);
+      const belonging = this.running.get(operation.id) ?? this.identify(operation);
       this.running.delete(operation.id);
-      const entry = entryOf(operation, project);
+      const entry = entryOf(operation, belonging);
       this.files.append(lineOf(entry));
       if (!operation.isFinal) this.running.set(operation.id, entry);
     } catch (error) {
@@ -164,14 +169,30 @@ export class OperationHistory {
     }
   }
 
-  private identify(name: string): HistoryEntry['project'] {
-    const id = name === '' ? undefined : this.store.readNow((view) => findProject(view, name))?.id;
-    return { name, id, cluster: this.store.cluster };
+  private identify({ project: name, caller }: Operation): Belonging {
+    return this.store.readNow((view) => ({
+      project: { name, id: name === '' ? undefined : findProject(view, name)?.id, cluster: this.store.cluster },
+      holder: caller && holderOf(view, caller.requestor).id,
+    }));
+  }
+
+  /** A running operation follows the rename of its project, and does not pass to the next project, token or user of a name. */
+  private followNames(): void {
+    const projects = this.projectNames();
+    for (const [id, { project, requestor, holder }] of this.running) {
+      const operation = this.operations.get(id);
+      if (project.id !== undefined && project.cluster === this.store.cluster) operation.project = projects.get(project.id) ?? '';
+      if (requestor !== undefined && this.store.readNow((view) => holderOf(view, requestor)).id !== holder) operation.disown();
+    }
+  }
+
+  private projectNames(): Map<number, string> {
+    return new Map(this.store.readNow(listProjects).map(({ id, name }) => [id, name]));
   }
 
   private viewOf(caller: Caller): HistoryView {
-    const projects = this.store.readNow(listProjects);
-    return new HistoryView(caller, this.store.cluster, new Map(projects.map(({ id, name }) => [id, name])));
+    const holder = this.store.readNow((view) => holderOf(view, caller.requestor));
+    return new HistoryView(caller, this.store.cluster, this.projectNames(), holder);
   }
 
   private expiredBeforeMs(): number {

@@ -1,5 +1,5 @@
 import type { SqlValue } from '../../sqlite/connection.js';
-import type { Tx } from '../../store/store.js';
+import type { Tx, View } from '../../store/store.js';
 
 /** The identity that a login, login link or passkey belongs to. */
 export interface Holder {
@@ -18,8 +18,25 @@ export const holderValues = ({ kind, holder, certificateId }: Holder): SqlValue[
 export const HAS_ITS_CERTIFICATE =
   '(certificate_id IS NULL OR holder = (SELECT c.fingerprint FROM certificates c WHERE c.id = certificate_id))';
 
-/** A user exists while a group lists it. A later user of the same name inherits no login, link or passkey. */
-export function forgetUsersWithoutGroup(tx: Tx): void {
+const hasFormerUsers = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'auth_former_users'") !== undefined;
+
+/**
+ * A user exists while a group lists it. A later user of the same name inherits no login, link, passkey or operation.
+ * @param names Of the users that a group has just listed.
+ */
+export function forgetUsersWithoutGroup(tx: Tx, names: readonly string[]): void {
+  if (names.length === 0) return;
   for (const table of ['auth_login_links', 'auth_logins', 'auth_passkeys'])
     tx.run(`DELETE FROM ${table} WHERE kind = 'user' AND holder NOT IN (SELECT name FROM auth_groups_members WHERE kind = 'user')`);
+  for (const name of hasFormerUsers(tx) ? names : []) {
+    if (tx.get("SELECT 1 FROM auth_groups_members WHERE kind = 'user' AND name = ?", name) !== undefined) continue;
+    if (departuresOf(tx, name) === 0) tx.run('INSERT INTO auth_former_users (name, departures) VALUES (?, 1)', name);
+    else tx.run('UPDATE auth_former_users SET departures = departures + 1 WHERE name = ?', name);
+  }
 }
+
+/** How many former users had this name. */
+export const departuresOf = (view: View, name: string): number =>
+  hasFormerUsers(view)
+    ? (view.get<{ departures: number }>('SELECT departures FROM auth_former_users WHERE name = ?', name)?.departures ?? 0)
+    : 0;

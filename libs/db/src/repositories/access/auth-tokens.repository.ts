@@ -43,11 +43,16 @@ export const authTokensByHash = (view: View): ReadonlyMap<string, AuthTokenRecor
       .map(({ secret_hash: hash, ...row }) => [hash, record(row)]),
   );
 
+export function findAuthToken(view: View, name: string): AuthTokenRecord | undefined {
+  const row = view.get<Row>(`${SELECT} WHERE name = ?`, name);
+  return row && record(row);
+}
+
 /** @throws Fault `not-found` */
 export function getAuthToken(view: View, name: string): AuthTokenRecord {
-  const row = view.get<Row>(`${SELECT} WHERE name = ?`, name);
-  if (row === undefined) throw notFound(`Token ${quote(name)} not found`);
-  return record(row);
+  const token = findAuthToken(view, name);
+  if (token === undefined) throw notFound(`Token ${quote(name)} not found`);
+  return token;
 }
 
 export type NewAuthToken = Pick<AuthTokenRecord, 'name' | 'description' | 'createdAt' | 'expiresAt'> & { readonly secretHash: string };

@@ -35,6 +35,20 @@ export function getProject(view: View, name: string): ProjectRecord {
   return project;
 }
 
+/**
+ * The present names of projects, by the names that they had at the upgrade from release 0.2.0, whose backups record no project ID.
+ * A project that was created later is not in it.
+ */
+export function projectsByUpgradeName(view: View): Map<string, string> {
+  const isUpgraded = view.get("SELECT 1 FROM sqlite_schema WHERE name = 'projects_upgrade_names'") !== undefined;
+  const rows = view.all<{ former: string; name: string }>(
+    isUpgraded
+      ? 'SELECT u.name AS former, p.name FROM projects_upgrade_names u JOIN projects p ON p.id = u.project_id'
+      : 'SELECT name AS former, name FROM projects',
+  );
+  return new Map([[DEFAULT_PROJECT_NAME, DEFAULT_PROJECT_NAME], ...rows.map(({ former, name }) => [former, name] as const)]);
+}
+
 /** What a project may have of its own instead of using what the default project has. */
 export type ProjectFeature = 'images' | 'networks' | 'networks.zones' | 'profiles' | 'storage.buckets' | 'storage.volumes';
 
