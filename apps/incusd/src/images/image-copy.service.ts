@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { notFound } from '@incus/base/fault.js';
+import { invalid, notFound } from '@incus/base/fault.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
 import {
   findImage,
@@ -10,7 +10,7 @@ import {
   updateImage,
 } from '@incus/db/repositories/images/images.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import type { Caller } from '../access/caller.js';
+import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { sees } from '../access/rights.js';
 import { clock } from '../clock.js';
 import type { Operation } from '../operations/operation.js';
@@ -32,7 +32,7 @@ export class ImageCopyService {
 
   async copy(caller: Caller, post: ImagesPost, source: ImagesPostSource, operation: Operation): Promise<void> {
     const wanted = sourceName(source);
-    const { fingerprint } = await this.store.read((view) => sourceOf(view, caller, wanted));
+    const { fingerprint } = await this.store.read((view) => sourceOf(view, caller, wanted, source.project));
     const image = await this.files.exclusive(fingerprint, () =>
       this.store.transaction((tx) => this.copyInto(tx, caller, post, fingerprint)),
     );
@@ -41,7 +41,7 @@ export class ImageCopyService {
 
   private async copyInto(tx: Tx, caller: Caller, post: ImagesPost, fingerprint: string): Promise<ImageRecord> {
     const own = findImage(tx, caller.project, fingerprint);
-    const image = own ?? sourceOf(tx, caller, fingerprint);
+    const image = own ?? sourceOf(tx, caller, fingerprint, post.source?.project ?? '');
     const content = {
       public: post.public,
       autoUpdate: post.auto_update,
@@ -75,12 +75,18 @@ export class ImageCopyService {
   }
 }
 
-/** The image must be public or in a project that the caller can see: a fingerprint is not a secret, but the content may be. */
-function sourceOf(view: View, caller: Caller, prefix: string): ImageRecord {
-  const image = findImagesAnywhere(view, prefix).find(
+/**
+ * The image must be public or in a project that the caller can see: a fingerprint is not a secret, but the content may be. Any tenant can
+ * publish an image, so the named project comes first, and a prefix must be unique.
+ */
+function sourceOf(view: View, caller: Caller, prefix: string, project: string): ImageRecord {
+  const visible = findImagesAnywhere(view, prefix).filter(
     (candidate) =>
       candidate.public || candidate.project === caller.project || sees(caller, 'image', candidate.project, candidate.fingerprint),
   );
+  const named = visible.filter((candidate) => candidate.project === (project || DEFAULT_PROJECT));
+  const [image, ...others] = named.length > 0 ? named : visible;
   if (image === undefined) throw notFound('Image not found');
+  if (others.some(({ fingerprint }) => fingerprint !== image.fingerprint)) throw invalid('More than one image matches');
   return image;
 }

@@ -1,12 +1,12 @@
-import { chmod, mkdtemp, open, readdir, rename, rm } from 'node:fs/promises';
+import { chmod, mkdtemp, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
+import { conflict, Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { Settings } from '../config/settings.js';
 import { DaemonFolders } from '../storage/core/daemon-folders.js';
-import { isPresent } from '@incus/drivers/host/files/if-present.js';
+import { ifPresent, isPresent } from '@incus/drivers/host/files/if-present.js';
 
 /** Files of one image on their way in: where they lie now. */
 export interface IncomingFiles {
@@ -73,7 +73,19 @@ export class ImageFileStore {
     return { fingerprint, metadataPath, rootfsPath: (await isPresent(rootfsPath)) ? rootfsPath : undefined };
   }
 
-  /** Moves files to their final place. Those of the same image already there are equal by definition and replaced. */
+  /**
+   * A fingerprint does not say where the first file ends. The same bytes, cut elsewhere, must not replace an image of other projects.
+   * @throws Fault `conflict`
+   */
+  async requireSameParts(fingerprint: string, files: IncomingFiles): Promise<void> {
+    const kept = await sizesOf({ metadataPath: this.path(fingerprint), rootfsPath: `${this.path(fingerprint)}.rootfs` });
+    const given = await sizesOf(files);
+    // With a different total, the kept files are missing or damaged.
+    if (kept.first !== given.first && kept.total === given.total)
+      throw conflict(`Image ${fingerprint} exists on this server with the same content, but split into different files`);
+  }
+
+  /** Moves files to their final place. Those of the same image already there are replaced. */
   async place(fingerprint: string, files: IncomingFiles): Promise<void> {
     if (files.rootfsPath !== undefined) await moveTo(files.rootfsPath, `${this.path(fingerprint)}.rootfs`);
     await moveTo(files.metadataPath, this.path(fingerprint));
@@ -102,6 +114,12 @@ export class ImageFileStore {
   private path(fingerprint: string): string {
     return join(this.folder, fingerprint);
   }
+}
+
+async function sizesOf({ metadataPath, rootfsPath }: IncomingFiles): Promise<{ readonly first: number; readonly total: number }> {
+  const sizeOf = async (path: string | undefined): Promise<number> => (path === undefined ? 0 : ((await ifPresent(stat(path)))?.size ?? 0));
+  const first = await sizeOf(metadataPath);
+  return { first, total: first + (await sizeOf(rootfsPath)) };
 }
 
 async function moveTo(from: string, to: string): Promise<void> {

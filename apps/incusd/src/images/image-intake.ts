@@ -69,7 +69,8 @@ export class ImageIntake {
     }));
     if (isHere) throw conflict(image.duplicateText);
     // Another project that has the image keeps the files, which are equal.
-    if (!isKept) undo.add('image files', () => this.files.remove(image.fingerprint));
+    if (isKept) await this.files.requireSameParts(image.fingerprint, image.files);
+    else undo.add('image files', () => this.files.remove(image.fingerprint));
     await this.files.place(image.fingerprint, image.files);
     const uploadedAt = clock.timestamp();
     await this.store.transaction(async (tx) => {

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http';
+import { PROGRESS_MIN, ProgressGuard, TooSlow } from './progress-guard.js';
 import type { WebClient } from './web-client.js';
 
 export interface DownloadOptions {
@@ -9,7 +10,7 @@ export interface DownloadOptions {
   readonly bytesMax?: number | undefined;
 }
 
-/** A download that broke off goes on this often without a byte of progress in between. */
+/** A download that broke off goes on this often without progress in between. */
 const ATTEMPTS_MAX = 3;
 
 /** A file on a web server, as {@link bodyOf} has it. @throws Error with the server's status */
@@ -41,19 +42,21 @@ export async function* bodyOf(
   const validator = validatorOf(first);
   let reply = first;
   let bytes = 0;
+  const guard = new ProgressGuard();
   for (let failures = 0; ; ) {
-    const current = reply;
+    const [current, resumedAt] = [reply, bytes];
     try {
-      for await (const chunk of current as AsyncIterable<Buffer>) {
+      for await (const chunk of guard.watch(current)) {
         bytes += chunk.length;
-        failures = 0;
+        if (bytes - resumedAt >= PROGRESS_MIN.bytes) failures = 0;
         if (bytes > bytesMax) throw new TooLong(bytesMax);
         yield chunk;
       }
       if (total === undefined || bytes >= total) return;
       throw new Error(`Unable to fetch ${url}: the connection ended after ${bytes} of ${total} bytes`);
     } catch (error) {
-      const mayResume = validator !== undefined && signal?.aborted !== true && !(error instanceof TooLong) && ++failures < ATTEMPTS_MAX;
+      const isFinal = signal?.aborted === true || error instanceof TooLong || error instanceof TooSlow;
+      const mayResume = validator !== undefined && !isFinal && ++failures < ATTEMPTS_MAX;
       if (!mayResume) throw error;
       reply = await resume(again, bytes, validator, error);
     } finally {

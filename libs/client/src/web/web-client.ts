@@ -8,6 +8,7 @@ import { callbackify } from 'node:util';
 import { withoutBrackets } from '@incus/base/host-port.js';
 import { tlsFailureText, UNKNOWN_AUTHORITY } from '../tls-transport.js';
 import { systemTrust } from './authorities.js';
+import { PROGRESS_MIN, ProgressGuard } from './progress-guard.js';
 import { NO_PROXIES, proxyFor, type ProxySettings, withEnvironment } from './proxy.js';
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -155,6 +156,13 @@ export class WebClient {
       call.setTimeout(this.silenceMs, () => call.destroy(new Error('i/o timeout')));
       call.on('error', reject);
       call.once('response', resolve);
+      // Headers can trickle too, and interim responses can repeat forever.
+      let isAnswered = false;
+      let late: NodeJS.Timeout | undefined;
+      const giveUp = (): void => void (isAnswered || call.destroy(new Error('i/o timeout')));
+      call.once('finish', () => (late = setTimeout(giveUp, this.silenceMs + PROGRESS_MIN.ms).unref()));
+      call.once('response', () => (isAnswered = true));
+      call.once('close', () => clearTimeout(late));
       if (body === undefined || typeof body === 'string' || body instanceof Uint8Array) call.end(body);
       else pipeline(body, call, (error) => void (error && call.destroy(error)));
     });
@@ -219,7 +227,7 @@ export class WebClient {
 export async function readText(reply: IncomingMessage, bytesMax: number): Promise<string> {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const chunk of reply as AsyncIterable<Buffer>) {
+  for await (const chunk of new ProgressGuard().watch(reply)) {
     bytes += chunk.length;
     if (bytes > bytesMax) {
       reply.destroy();

@@ -9,6 +9,7 @@ import { type ImageRecord, listImages } from '@incus/db/repositories/images/imag
 import type { View } from '@incus/db/store/store.js';
 import { hasRuntimeConfig } from '@incus/drivers/image/packing/image-metadata.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
+import { serverOf } from './image-origins.js';
 import type { RemotePlace } from './remote-server.js';
 import { withoutCredentials } from '@incus/api/images/image-updates.js';
 
@@ -37,10 +38,12 @@ export function convertedImage(
   offered: string,
 ): ImageRecord | undefined {
   return listImages(view, { project }).find(
-    ({ origin, properties }) =>
+    ({ origin, properties, project: owner }) =>
       properties[SOURCE_DIGEST] === `sha256:${offered}` &&
       origin !== undefined &&
+      // A project that only shares these images cannot change how their source is trusted.
+      (owner === project || origin.certificate === place.certificate) &&
       (place.protocol !== 'oci' || origin.alias === name) &&
-      withoutCredentials(origin.server) === withoutCredentials(place.server),
+      withoutCredentials(origin.server) === withoutCredentials(serverOf(place)),
   );
 }

@@ -26,7 +26,7 @@ interface Kept {
 /** Lists an image server for the web console, whose policy lets it connect to this daemon only. */
 @Injectable()
 export class ImageCatalogService {
-  /** By URL, the oldest first. Callers that ask at the same time share one download. */
+  /** By project and URL, the oldest first. Callers of a project that ask at the same time share one download. */
   private readonly kept = new Map<string, Kept>();
 
   constructor(
@@ -45,7 +45,10 @@ export class ImageCatalogService {
       throw invalid(`Invalid image server ${quote(server)}: expected a URL that begins with https:// or http://`);
     // This checks the project's restrictions, also when the list is cached.
     const client = this.servers.streams(project, server);
-    return { server, images: runnableImages(await this.imagesAt(client), this.architectures()) };
+    return {
+      server,
+      images: runnableImages(await this.imagesAt(`${this.servers.idOf(project)} ${client.url}`, client), this.architectures()),
+    };
   }
 
   private architectures(): ReadonlySet<string> {
@@ -55,15 +58,15 @@ export class ImageCatalogService {
     return new Set(hosts.map(({ arch }) => architectureOf(arch)));
   }
 
-  private imagesAt(client: SimplestreamsClient): Promise<readonly OfferedImage[]> {
-    const known = this.kept.get(client.url);
+  private imagesAt(key: string, client: SimplestreamsClient): Promise<readonly OfferedImage[]> {
+    const known = this.kept.get(key);
     if (known !== undefined && performance.now() < known.expiresAt) return known.images;
     const entry = { expiresAt: performance.now() + KEPT_MS, images: download(client) };
-    this.kept.delete(client.url);
-    this.kept.set(client.url, entry);
-    for (const url of [...this.kept.keys()].slice(0, -SERVERS_MAX)) this.kept.delete(url);
+    this.kept.delete(key);
+    this.kept.set(key, entry);
+    for (const old of [...this.kept.keys()].slice(0, -SERVERS_MAX)) this.kept.delete(old);
     // The caller gets the error, and the next one tries again.
-    entry.images.catch(() => this.kept.get(client.url) === entry && this.kept.delete(client.url));
+    entry.images.catch(() => this.kept.get(key) === entry && this.kept.delete(key));
     return entry.images;
   }
 }

@@ -9,22 +9,20 @@ import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { isUnsetTimestamp } from '@incus/api/values/time.js';
 import {
-  cachedImageFingerprint,
+  cachedImage,
   findImage,
   findImagesAnywhere,
   getImage,
-  type ImageOrigin,
-  imageProtocol,
   type ImageRecord,
   insertImage,
+  redescribeImage,
   updateImageOrigin,
 } from '@incus/db/repositories/images/images.repository.js';
 import { imageBudgetOf } from '@incus/db/repositories/projects/project-contents.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
-import { sees } from '../../access/rights.js';
+import { lockWait } from '../../changes/lock-wait.js';
 import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -33,8 +31,9 @@ import { ImageFetcher } from '../image-fetcher.js';
 import { ImageFileStore } from '../image-files.js';
 import { ImageIntake, type IncomingImage } from '../image-intake.js';
 import { describeImage, describeImageOrDisk } from '../received-image.js';
-import { type Actor, announce, callerOf } from '../image-events.js';
+import { type Actor, announce } from '../image-events.js';
 import { downloadProgress } from './download-progress.js';
+import { isSameOrigin, originOf, serverOf, sharedBytes, sourceAt } from './image-origins.js';
 import type { RemotePlace, RemoteServer } from './remote-server.js';
 import { RemoteServers } from './remote-servers.js';
 import { convertedImage, isConverted, mayDiffer, sourceDigestOf } from './converted-images.js';
@@ -54,6 +53,8 @@ export interface WantedImage {
   readonly forInstance: boolean;
   /** Takes what the server has now, even if an earlier version is cached. */
   readonly isNewest?: boolean | undefined;
+  /** Updates a cached image, which nobody has asked for either. */
+  readonly isCacheUpdate?: boolean;
 }
 
 export interface DownloadedImage {
@@ -69,7 +70,9 @@ export interface DownloadedImage {
  *    An OCI image is offered under a different name, and gets the hash of its files as its fingerprint.
  * 2. A server's word that it has some image gives nobody the files of a project that is none of theirs: they are
  *    fetched again.
- * 3. However many ask for an image at once, it is fetched once.
+ * 3. Projects share files and nothing else. Aliases, origins and descriptions come from the project's own records or from the server
+ *    that it names.
+ * 4. Requests of one project for one image of one server share a download. Nobody else waits for it.
  */
 @Injectable()
 export class ImageDownloads {
@@ -88,27 +91,33 @@ export class ImageDownloads {
   async obtain(actor: Actor, wanted: WantedImage, operation: Operation | undefined, signal: AbortSignal): Promise<DownloadedImage> {
     const server = this.servers.at(actor.project, wanted.place);
     // Registries limit the number of requests, and a launch should not depend on them.
-    const early = wanted.place.protocol === 'oci' ? await this.cached(actor, wanted, '') : undefined;
+    const early = wanted.place.protocol === 'oci' ? await this.cached(actor, wanted) : undefined;
     if (early !== undefined) return early;
     const info = wanted.place.protocol === 'direct' ? undefined : await server.find(wanted.name, wanted.type, signal);
     const offered = info?.fingerprint ?? wanted.name;
     if (!isFingerprint(offered)) throw invalid('The fingerprint of the image is not a SHA-256 hash');
     if (wanted.place.protocol !== 'oci' && isFingerprint(wanted.name) && offered !== wanted.name) throw mismatch(offered, wanted.name);
-    const cached = await this.cached(actor, wanted, offered);
+    const cached = await this.cached(actor, wanted);
     if (cached !== undefined) return cached;
-    return this.locks.run(offered, async () => {
+    const take = async (): Promise<DownloadedImage> => {
       const converted = isConverted(info)
         ? await this.store.read((view) => convertedImage(view, actor.project, wanted, offered))
         : undefined;
       if (converted !== undefined) return { image: await this.withLogin(converted, wanted.place), isNew: false };
-      const image = wanted.place.protocol === 'oci' ? undefined : await this.withoutDownload(actor, wanted, offered);
+      const image = wanted.place.protocol === 'oci' ? undefined : await this.withoutDownload(actor, wanted, offered, info);
       return image ?? this.download(actor, wanted, { server, info, fingerprint: offered }, operation, signal);
-    });
+    };
+    const key = JSON.stringify([actor.project, serverOf(wanted.place), offered]);
+    return this.locks.run(
+      key,
+      take,
+      lockWait({ signal }, () => undefined),
+    );
   }
 
   /** Whether {@link obtain} would take an OCI image without asking its registry. */
-  isCached(actor: Actor, wanted: WantedImage): Promise<boolean> {
-    return this.store.read((view) => this.preferred(view, actor, wanted, '') !== undefined);
+  async isCached(actor: Actor, wanted: WantedImage): Promise<boolean> {
+    return (await this.cached(actor, wanted)) !== undefined;
   }
 
   /** Stores the credentials that the registry has just accepted, for later updates. */
@@ -121,9 +130,9 @@ export class ImageDownloads {
     });
   }
 
-  private async cached(actor: Actor, wanted: WantedImage, offered: string): Promise<DownloadedImage | undefined> {
-    const preferred = wanted.isNewest === true ? undefined : await this.store.read((view) => this.preferred(view, actor, wanted, offered));
-    return preferred === undefined ? undefined : this.locks.run(preferred, () => this.withoutDownload(actor, wanted, preferred));
+  private async cached(actor: Actor, wanted: WantedImage): Promise<DownloadedImage | undefined> {
+    const image = wanted.isNewest === true ? undefined : await this.store.read((view) => preferred(view, actor.project, wanted));
+    return image && { image, isNew: false };
   }
 
   /** Downloads a URL without a known hash, so `wanted.name` is empty. @throws Fault */
@@ -137,37 +146,53 @@ export class ImageDownloads {
     return this.download(actor, wanted, { server, info: undefined, fingerprint: '' }, operation, signal);
   }
 
-  /** One that came from there earlier and is kept up to date will do for an instance: it need not be the very newest. */
-  private preferred(view: View, actor: Actor, wanted: WantedImage, offered: string): string | undefined {
-    const protocol = imageProtocol(wanted.place.protocol);
-    const interval = new ServerConfigValues(readServerConfig(view)).int('images.auto_update_interval');
-    if (!wanted.forInstance || interval <= 0 || protocol === undefined || wanted.name === offered || isOfOtherProject(wanted))
-      return undefined;
-    const origin = { server: wanted.place.server, protocol, alias: wanted.name };
-    return supportedArchitectures(architectureOfNode(process.arch))
-      .map((name) => cachedImageFingerprint(view, origin, wanted.type, architectureId(name)))
-      .find((fingerprint) => fingerprint !== undefined && isUsable(view, actor, fingerprint, originOf(wanted, fingerprint)));
+  private async withoutDownload(
+    actor: Actor,
+    wanted: WantedImage,
+    fingerprint: string,
+    info: RemoteImageInfo | undefined,
+  ): Promise<DownloadedImage | undefined> {
+    const here = await this.store.read((view) => findImage(view, actor.project, fingerprint));
+    if (here !== undefined) return { image: await this.asOffered(actor, wanted, here, info && descriptionOf(info)), isNew: false };
+    if (info === undefined) return undefined;
+    const described = { ...descriptionOf(info), fingerprint };
+    const sizeBytes = await this.store.read((view) => sharedBytes(view, actor, described, originOf(wanted, fingerprint)));
+    return sizeBytes === undefined ? undefined : this.adopt(actor, wanted, { ...described, sizeBytes });
   }
 
-  private async withoutDownload(actor: Actor, wanted: WantedImage, fingerprint: string): Promise<DownloadedImage | undefined> {
-    const here = await this.store.read((view) => findImage(view, actor.project, fingerprint));
-    if (here !== undefined) return { image: here, isNew: false };
-    const origin = originOf(wanted, fingerprint);
-    const elsewhere = await this.store.read((view) => usableElsewhere(view, actor, fingerprint, origin));
-    return elsewhere === undefined ? undefined : this.adopt(actor, wanted, elsewhere, origin);
+  /**
+   * A launch from a different server may have cached the same files, also a launch of a project that shares these images. That server
+   * must not describe this instance, and must not update an image that somebody asks for.
+   */
+  private async asOffered(actor: Actor, wanted: WantedImage, here: ImageRecord, offered: Description | undefined): Promise<ImageRecord> {
+    const origin = originOf(wanted, here.fingerprint);
+    if (!here.cached || wanted.isCacheUpdate === true || isSameOrigin(here.origin, origin)) return here;
+    if (wanted.forInstance) return { ...here, ...offered };
+    return this.store.transaction(async (tx) => {
+      const current = (): ImageRecord => getImage(tx, { project: actor.project }, here.fingerprint);
+      await redescribeImage(tx, current().id, { ...here, ...offered, origin, autoUpdate: origin !== undefined && wanted.autoUpdate });
+      return current();
+    });
   }
 
   /** Another project has the files. */
-  private async adopt(actor: Actor, wanted: WantedImage, other: ImageRecord, origin: ImageOrigin | undefined): Promise<DownloadedImage> {
-    const { fingerprint } = other;
+  private async adopt(
+    actor: Actor,
+    wanted: WantedImage,
+    offered: Description & Pick<ImageRecord, 'fingerprint' | 'sizeBytes'>,
+  ): Promise<DownloadedImage> {
+    const { fingerprint } = offered;
+    const origin = originOf(wanted, fingerprint);
     await this.fetcher.ensure(fingerprint);
     const uploadedAt = clock.timestamp();
     const image = await this.files.exclusive(fingerprint, () =>
       this.store.transaction(async (tx) => {
+        const here = findImage(tx, actor.project, fingerprint);
+        if (here !== undefined) return here;
         // Gone meanwhile, and the files with it.
         if (findImagesAnywhere(tx, fingerprint).length === 0) throw conflict('The image was deleted during the copy');
         await insertImage(tx, {
-          ...other,
+          ...offered,
           project: actor.project,
           member: this.memberName(),
           uploadedAt,
@@ -178,7 +203,7 @@ export class ImageDownloads {
           cached: wanted.forInstance,
           lastUsedAt: wanted.forInstance ? uploadedAt : undefined,
         });
-        announce(tx, actor, 'image-created', fingerprint, { type: other.type });
+        announce(tx, actor, 'image-created', fingerprint, { type: offered.type });
         return getImage(tx, { project: actor.project }, fingerprint);
       }),
     );
@@ -223,7 +248,8 @@ export class ImageDownloads {
         public: wanted.public,
         autoUpdate: origin !== undefined && wanted.autoUpdate,
         profiles: undefined,
-        origin: origin ?? (differs ? fixedOrigin(wanted.place, expected) : undefined),
+        // An OCI image of a stock server that follows no alias: only its origin lets the next request find it here.
+        origin: origin ?? (differs ? sourceAt({ ...wanted.place, protocol: 'incus' }, expected) : undefined),
         cached: wanted.forInstance,
         lastUsedAt,
         aliases: [],
@@ -249,55 +275,33 @@ const isFingerprint = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
 
 const mismatch = (got: string, expected: string): Fault => invalid(`Image fingerprint doesn't match. Got ${got} expected ${expected}`);
 
-/** For an OCI image of a stock server that follows no alias: only its origin lets the next request find it here. */
-const fixedOrigin = ({ server, certificate }: RemotePlace, alias: string): ImageOrigin => ({
-  server,
-  protocol: 'incus',
-  certificate,
-  alias,
-});
-
-/** An origin records no project, so the cache would confuse the alias with the one in the default project of that server. */
-const isOfOtherProject = ({ place, forInstance }: WantedImage): boolean =>
-  forInstance && place.project !== '' && place.project !== DEFAULT_PROJECT;
-
-/** Only what has another name than its fingerprint can ever be another image there. */
-export function originOf(wanted: WantedImage, fingerprint: string): ImageOrigin | undefined {
-  const { place, name } = wanted;
-  const protocol = imageProtocol(place.protocol === '' || place.protocol === 'lxd' ? 'incus' : place.protocol);
-  if (name === fingerprint || place.secret !== '' || protocol === undefined || isOfOtherProject(wanted)) return undefined;
-  return { server: place.server, protocol, certificate: place.certificate, alias: name };
+/** An image that the project has from there and keeps up to date will do for an instance: it need not be the very newest. */
+function preferred(view: View, project: string, wanted: WantedImage): ImageRecord | undefined {
+  const origin = sourceAt(wanted.place, wanted.name);
+  const interval = new ServerConfigValues(readServerConfig(view)).int('images.auto_update_interval');
+  if (!wanted.forInstance || interval <= 0 || origin === undefined) return undefined;
+  return supportedArchitectures(architectureOfNode(process.arch))
+    .map((name) => cachedImage(view, project, origin, { type: wanted.type, architecture: architectureId(name) }))
+    .find((image) => image !== undefined);
 }
-
-/** A record of another project whose files may be shared: one the actor may see, or that came from the very same place. */
-function usableElsewhere(view: View, actor: Actor, fingerprint: string, origin: ImageOrigin | undefined): ImageRecord | undefined {
-  const caller = callerOf(actor);
-  const isSame = (other: ImageOrigin | undefined): boolean =>
-    origin !== undefined &&
-    other !== undefined &&
-    (['server', 'protocol', 'certificate', 'alias'] as const).every((key) => origin[key] === other[key]);
-  return findImagesAnywhere(view, fingerprint).find(
-    (image) => image.public || isSame(image.origin) || (caller !== undefined && sees(caller, 'image', image.project, image.fingerprint)),
-  );
-}
-
-const isUsable = (view: View, actor: Actor, fingerprint: string, origin: ImageOrigin | undefined): boolean =>
-  findImage(view, actor.project, fingerprint) !== undefined || usableElsewhere(view, actor, fingerprint, origin) !== undefined;
 
 type Description = Pick<IncomingImage, 'filename' | 'architecture' | 'type' | 'createdAt' | 'expiresAt' | 'properties'>;
 
+const descriptionOf = (info: RemoteImageInfo): Description => ({
+  filename: info.filename,
+  architecture: architectureId(info.architecture),
+  type: info.type === 'virtual-machine' ? info.type : 'container',
+  createdAt: isUnsetTimestamp(info.created_at) ? undefined : info.created_at,
+  expiresAt: isUnsetTimestamp(info.expires_at) ? undefined : info.expires_at,
+  properties: info.properties,
+});
+
 function describedBy(info: RemoteImageInfo, received: ReceivedImage): Description {
-  const stated = info.type === '' ? 'container' : info.type;
+  const stated = descriptionOf(info);
   const isDisk = received.rootfsPart === 'rootfs.img';
-  if (received.rootfsPart !== undefined && isDisk !== (stated === 'virtual-machine')) throw invalid('Invalid instance type');
-  return {
-    filename: info.filename,
-    architecture: architectureId(info.architecture),
-    type: stated === 'virtual-machine' ? stated : 'container',
-    createdAt: isUnsetTimestamp(info.created_at) ? undefined : info.created_at,
-    expiresAt: isUnsetTimestamp(info.expires_at) ? undefined : info.expires_at,
-    properties: { ...info.properties, ...(received.fingerprint === info.fingerprint ? {} : sourceDigestOf(info.fingerprint)) },
-  };
+  if (received.rootfsPart !== undefined && isDisk !== (stated.type === 'virtual-machine')) throw invalid('Invalid instance type');
+  if (received.fingerprint === info.fingerprint) return stated;
+  return { ...stated, properties: { ...stated.properties, ...sourceDigestOf(info.fingerprint) } };
 }
 
 /** The last part of the path of a URL. */

@@ -6,6 +6,7 @@ import { type ImageRecord, listAutoUpdatedImages, membersOfImage } from '@incus/
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { within } from '../../deadline.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
 import { type MemberName, MemberNameOf } from '../../member/member-name.js';
@@ -15,6 +16,8 @@ import { StoreOf } from '../../store.port.js';
 import { ImageRefreshService } from './image-refresh.service.js';
 
 const HOUR_MS = 3600 * 1000;
+/** How long the updates of one project may delay those of the next. */
+const HEAD_START_MS = 30_000;
 
 /** Refreshes images at the start and every `images.auto_update_interval` hours. */
 @Injectable()
@@ -26,6 +29,7 @@ export class ImageRefreshScheduler {
   private readonly stopped = new AbortController();
   private readonly locks = new Locks();
   private hours = 0;
+  private running = Promise.resolve();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -45,30 +49,48 @@ export class ImageRefreshScheduler {
   async stop(): Promise<void> {
     this.stopped.abort();
     await this.updates.stop();
+    await this.running;
   }
 
   /** Refreshes all images that are due. A failure is logged, and does not delay the others. */
   async updateAll(hoursRunning: number, signal: AbortSignal): Promise<void> {
-    await this.locks.run('all', async () => {
-      for (const { project, fingerprint } of await this.store.read((view) => this.due(view, hoursRunning))) {
-        if (signal.aborted) return;
-        try {
-          await this.refreshes.replace({ project }, fingerprint, undefined, signal);
-        } catch (error) {
-          this.log.warn({ err: error, project, fingerprint }, `could not update an image: ${messageOf(error)}`);
-        }
-      }
-    });
+    await this.updateByProject(await this.store.read((view) => this.due(view, hoursRunning)), signal);
   }
 
-  private async updateInOperation(hoursRunning: number): Promise<void> {
-    if (this.stopped.signal.aborted || this.store.readNow((view) => this.due(view, hoursRunning)).length === 0) return;
-    const operation = this.operations.begin(undefined, {
+  /** One project follows the other, so that it finds the files of the same image. A slow one continues beside the next. */
+  private async updateByProject(due: readonly ImageRecord[], signal: AbortSignal): Promise<void> {
+    const runs: Promise<void>[] = [];
+    for (const project of new Set(due.map((image) => image.project))) {
+      const own = due.filter((image) => image.project === project);
+      const run = this.locks.run(project, () => this.update(own, signal));
+      runs.push(run);
+      await within(HEAD_START_MS, run);
+    }
+    await Promise.all(runs);
+  }
+
+  private async update(images: readonly ImageRecord[], signal: AbortSignal): Promise<void> {
+    for (const { project, fingerprint } of images) {
+      if (signal.aborted) return;
+      try {
+        await this.refreshes.replace({ project }, fingerprint, undefined, signal);
+      } catch (error) {
+        this.log.warn({ err: error, project, fingerprint }, `could not update an image: ${messageOf(error)}`);
+      }
+    }
+  }
+
+  /** Does not wait for the operation: the next hour leaves out only the projects that are still busy. */
+  private updateInOperation(hoursRunning: number): void {
+    if (this.stopped.signal.aborted) return;
+    const due = this.store.readNow((view) => this.due(view, hoursRunning)).filter(({ project }) => !this.locks.isHeld(project));
+    if (due.length === 0) return;
+    const { done } = this.operations.begin(undefined, {
       description: 'Updating images',
       project: '',
-      run: () => this.updateAll(hoursRunning, this.stopped.signal),
+      run: () => this.updateByProject(due, this.stopped.signal),
     });
-    await operation.done;
+    this.running = Promise.allSettled([this.running, done]).then(() => undefined);
   }
 
   /** Of several members that have an image, the first that can be reached cares for it. */

@@ -1,7 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
-import { deleteImage, findImage, getImage, inheritImage, membersOfImage } from '@incus/db/repositories/images/images.repository.js';
+import {
+  deleteImage,
+  findImage,
+  getImage,
+  inheritImage,
+  membersOfImage,
+  moveAliases,
+} from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
@@ -12,6 +19,8 @@ import { StoreOf } from '../../store.port.js';
 import { type Actor, announce } from '../image-events.js';
 import { ImageRemoval } from '../image-removal.js';
 import { ImageDownloads } from './image-downloads.service.js';
+import { isSameOrigin } from './image-origins.js';
+
 /** Another member's download may take long. */
 const FETCH_MS = 30 * 60_000;
 
@@ -67,14 +76,17 @@ export class ImageRefreshService {
         public: old.public,
         autoUpdate: true,
         forInstance: false,
+        isCacheUpdate: old.cached,
       };
-      const { image } = await this.downloads.obtain(actor, wanted, operation, signal);
+      const { image, isNew } = await this.downloads.obtain(actor, wanted, operation, signal);
       if (image.fingerprint === fingerprint) return false;
       const before = new Set(this.store.readNow((view) => membersOfImage(view, fingerprint)));
       await this.store.transaction(async (tx) => {
         const [from, to] = [findImage(tx, actor.project, fingerprint), findImage(tx, actor.project, image.fingerprint)];
         if (from === undefined || to === undefined) throw new Fault('conflict', 'The image was deleted during the update');
-        await inheritImage(tx, from, to.id);
+        // A server can name any image of the project. The update of a cached image must not change one of a different origin.
+        if (from.cached && !isNew && !isSameOrigin(origin, to.origin)) moveAliases(tx, from.id, to.id);
+        else await inheritImage(tx, from, to.id);
         await deleteImage(tx, from.id);
         if (operation !== undefined) announce(tx, actor, 'image-refreshed', fingerprint);
         announce(tx, actor, 'image-deleted', fingerprint);

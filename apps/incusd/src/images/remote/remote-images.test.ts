@@ -163,7 +163,8 @@ describe('for an instance', () => {
     expect((await origin.outcome(await origin.ask('POST', '/1.0/images?project=team', { body, headers }))).err).toBe('');
     expect((await obtain('busy')).fingerprint).toBe(ofDefault);
     expect((await obtain('busy', 'team')).fingerprint).toBe(sha256(body));
-    expect(await slice.image(sha256(body))).toMatchObject({ cached: true, auto_update: false });
+    const update_source = { server: `${origin.url}?project=team` };
+    expect(await slice.image(sha256(body))).toMatchObject({ cached: true, auto_update: true, update_source });
     expect((await obtain('busy')).fingerprint).toBe(ofDefault);
   });
 

@@ -2,10 +2,12 @@ import { Injectable } from '@nestjs/common';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { type DocumentCache, type KeptDocument, SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
 import { WebClient } from '@incus/client/web/web-client.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { configuredProxies, USER_AGENT } from '../../config/outgoing-calls.js';
 import { StoreOf } from '../../store.port.js';
 import { DirectServer } from './direct-server.js';
+import { withRemoteProject } from './image-origins.js';
 import { IncusServer } from './incus-server.js';
 import type { RemotePlace, RemoteServer } from './remote-server.js';
 import { StreamsServer } from './streams-server.js';
@@ -35,9 +37,9 @@ export class RemoteServers {
       case '':
       case 'incus':
       case 'lxd':
-        return new IncusServer(web, place);
+        return new IncusServer(web, withRemoteProject(place));
       case 'simplestreams':
-        return new StreamsServer(new SimplestreamsClient(web, place.server, this.documents.trusting(place.certificate)));
+        return new StreamsServer(new SimplestreamsClient(web, place.server, this.documentsOf(project, place.certificate)));
       case 'direct':
         return new DirectServer(web, place);
       default:
@@ -56,7 +58,16 @@ export class RemoteServers {
 
   /** A simplestreams server that a CA vouches for. @throws Fault `forbidden` */
   streams(project: string, url: string): SimplestreamsClient {
-    return new SimplestreamsClient(this.web(project, url, ''), url, this.documents.trusting(''));
+    return new SimplestreamsClient(this.web(project, url, ''), url, this.documentsOf(project, ''));
+  }
+
+  /** Tells projects apart in caches. A name can pass to a different project. */
+  idOf(project: string): number {
+    return this.store.readNow((view) => getProject(view, project).id);
+  }
+
+  private documentsOf(project: string, certificate: string): DocumentCache {
+    return this.documents.of(`${this.idOf(project)} ${certificate}`);
   }
 
   /** For requests to `url` on behalf of a project. @throws Fault `forbidden`; `invalid` for an invalid certificate */
@@ -77,11 +88,11 @@ const KEPT_BYTES_MAX = 64 * 1024 * 1024;
 class RecentDocuments {
   private readonly kept = new Map<string, KeptDocument>();
 
-  /** What a server with this certificate said. Another one's word, for the same URL, is worth nothing. */
-  trusting(certificate: string): DocumentCache {
+  /** The documents of one reader. A different project or certificate may get different answers for the same URL. */
+  of(reader: string): DocumentCache {
     return {
-      get: (url) => Promise.resolve(this.get(`${url} ${certificate}`)),
-      set: (url, document) => Promise.resolve(this.set(`${url} ${certificate}`, document)),
+      get: (url) => Promise.resolve(this.get(`${url} ${reader}`)),
+      set: (url, document) => Promise.resolve(this.set(`${url} ${reader}`, document)),
     };
   }
 

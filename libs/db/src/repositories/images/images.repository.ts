@@ -299,37 +299,62 @@ export function updateImageOrigin(tx: Tx, imageId: number, { server, certificate
 export const imageProtocol = (name: string): ImageProtocol | undefined => PROTOCOLS.find((protocol) => protocol === name);
 
 /**
- * The image that came from there under that alias and is kept up to date, of whatever project: the newest.
- * @param type Empty: any. @param architecture Number, as in the `architecture` column
+ * The project's newest image that came from that origin and is kept up to date.
+ * @param wanted An empty type is any. The architecture is a number, as in the `architecture` column.
  */
-export function cachedImageFingerprint(
+export function cachedImage(
   view: View,
-  origin: Omit<ImageOrigin, 'certificate'>,
-  type: string,
-  architecture: number,
-): string | undefined {
-  const known = TYPES.findIndex((name) => name === type);
-  return view.get<{ fingerprint: string }>(
-    `SELECT i.fingerprint FROM images i JOIN images_source s ON s.image_id = i.id
-     WHERE s.server = ? AND s.protocol = ? AND s.alias = ? AND i.auto_update = 1 AND i.architecture = ? AND (? OR i.type = ?)
+  project: string,
+  { server, protocol, certificate, alias }: ImageOrigin,
+  { type, architecture }: { readonly type: string; readonly architecture: number },
+): ImageRecord | undefined {
+  const row = view.get<Row>(
+    `${SELECT} JOIN images_source s ON s.image_id = i.id
+     WHERE pr.name = ? AND s.server = ? AND s.protocol = ? AND s.certificate = ? AND s.alias = ? AND i.auto_update = 1
+       AND i.architecture = ? AND (? OR i.type = ?)
      ORDER BY i.creation_date DESC, i.id LIMIT 1`,
-    origin.server,
-    PROTOCOLS.indexOf(origin.protocol),
-    origin.alias,
-    architecture,
-    type === '' ? 1 : 0,
-    known,
-  )?.fingerprint;
+    ...[effectiveProject(view, project, 'images'), server, PROTOCOLS.indexOf(protocol), certificate, alias],
+    ...[architecture, type === '' ? 1 : 0, TYPES.findIndex((name) => name === type)],
+  );
+  return row && record(row, effectiveProject(view, project, 'profiles'));
+}
+
+/** Makes a cached image one that somebody asked for, with the description and the origin of that request. */
+export async function redescribeImage(
+  tx: Tx,
+  id: number,
+  image: Pick<NewImage, 'filename' | 'architecture' | 'type' | 'createdAt' | 'expiresAt' | 'properties' | 'autoUpdate' | 'origin'>,
+): Promise<void> {
+  await tx.manager.update(
+    images,
+    { id },
+    {
+      filename: image.filename,
+      architecture: image.architecture,
+      type: TYPES.indexOf(image.type),
+      creation_date: image.createdAt ?? null,
+      expiry_date: image.expiresAt ?? null,
+      auto_update: image.autoUpdate ? 1 : 0,
+      cached: 0,
+    },
+  );
+  replaceProperties(tx, id, image.properties);
+  tx.run('DELETE FROM images_source WHERE image_id = ?', id);
+  if (image.origin !== undefined) await insertOrigin(tx, id, image.origin);
 }
 
 /** Those that are to be kept up to date, of all projects. */
 export const listAutoUpdatedImages = (view: View): ImageRecord[] =>
   view.all<Row>(`${SELECT} WHERE i.auto_update = 1 ORDER BY i.fingerprint, pr.name`).map((row) => record(row, row.project));
 
+export function moveAliases(tx: Tx, fromId: number, toId: number): void {
+  for (const { id } of tx.all<{ id: number }>('SELECT id FROM images_aliases WHERE image_id = ?', fromId))
+    tx.run('UPDATE images_aliases SET image_id = ? WHERE id = ?', toId, id);
+}
+
 /** One image takes another's place: what refers to the old one by name, and what was said about it, is the new one's. */
 export async function inheritImage(tx: Tx, from: ImageRecord, toId: number): Promise<void> {
-  for (const { id } of tx.all<{ id: number }>('SELECT id FROM images_aliases WHERE image_id = ?', from.id))
-    tx.run('UPDATE images_aliases SET image_id = ? WHERE id = ?', toId, id);
+  moveAliases(tx, from.id, toId);
   const kept = new Set(profilesOf(tx, from.id));
   for (const profile of profilesOf(tx, toId))
     if (!kept.delete(profile)) tx.run('DELETE FROM images_profiles WHERE image_id = ? AND profile_id = ?', toId, profile);
