@@ -76,6 +76,32 @@ test('only TrustedClock confirms a time, and nothing is pruned by the system tim
   expect(offenders).toEqual([]);
 });
 
+test('the daemon makes HTTP clients only in outgoing-calls.ts, and a project is named wherever a user chooses the address', () => {
+  const using = (pattern: RegExp): string[] =>
+    sourcesIn('apps/incusd/src')
+      .filter(({ path, text }) => pattern.test(text) && !path.endsWith('config/outgoing-calls.ts'))
+      .map(({ path }) => path.slice('apps/incusd/src/'.length))
+      .sort();
+  expect(using(/new (Web|Service)Client\(|(await|return|=) fetch\(/)).toEqual([]);
+  // These connect to addresses that only administrators of the server set. Anything else takes projectWeb or withProjectProxies.
+  expect(using(/\b(serviceClient|serverWeb|configuredProxies)\(/)).toEqual([
+    'access/openfga/openfga-rights.ts',
+    'audit/audit-webhook.service.ts',
+    'backup-repositories/core/restic-runner.ts',
+    'events/targets/event-targets.service.ts',
+    'identity/logins.ts',
+    'identity/openfga/openfga-tuples.service.ts',
+    'instances/core/instance-types.ts',
+    'notifications/notification-sender.ts',
+  ]);
+  // These connect to the daemon's own socket, or to a member.
+  expect(using(/^import .*\b(request|get)\b.* from 'node:https?'/m)).toEqual([
+    'cluster-log/recovery-commands.ts',
+    'member/member-client.ts',
+    'projects/own-api.ts',
+  ]);
+});
+
 function mostArguments(node: ts.Node): number {
   let most = ts.isConstructorDeclaration(node) ? node.parameters.length : 0;
   node.forEachChild((child) => void (most = Math.max(most, mostArguments(child))));

@@ -23,6 +23,8 @@ export interface ClientOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** Called for each warning on a successful reply, for example when a cluster member could not apply the change. */
   readonly onWarning?: ((text: string) => void) | undefined;
+  /** Collects the body of an envelope. Set it to limit what a server that you do not trust can send. */
+  readonly readEnvelope?: ((reply: IncomingMessage) => Promise<Buffer>) | undefined;
 }
 
 export { path } from './calls.js';
@@ -133,7 +135,7 @@ export class IncusClient {
   /** Like call() for a finished URL: neither project nor target are added. */
   async raw<T>(method: string, url: string, options: CallOptions = {}): Promise<Reply<T>> {
     const reply = await this.send(method, url, options);
-    return parseEnvelope<T>(reply, await readBody(reply), `${this.transport.baseUrl}${url}`);
+    return parseEnvelope<T>(reply, await (this.options.readEnvelope ?? readBody)(reply), `${this.transport.baseUrl}${url}`);
   }
 
   /** For replies that are not envelopes: files, logs, exports. An error envelope is thrown as such. */
@@ -141,7 +143,7 @@ export class IncusClient {
     const fullUrl = this.withContext(url, options.query);
     const reply = await this.send(method, fullUrl, options);
     if (reply.statusCode === 200) return reply;
-    parseEnvelope(reply, await readBody(reply), `${this.transport.baseUrl}${fullUrl}`);
+    parseEnvelope(reply, await (this.options.readEnvelope ?? readBody)(reply), `${this.transport.baseUrl}${fullUrl}`);
     throw new ApiError(reply.statusCode ?? 0, `Failed to fetch ${this.transport.baseUrl}${fullUrl}: ${statusLine(reply)}`);
   }
 
@@ -205,7 +207,7 @@ export class IncusClient {
     const request = body === undefined ? { method: 'GET' } : { method: 'POST', body };
     const reply = await this.transport.upgrade({ ...request, path: url, headers: { ...this.commonHeaders(), ...headers } });
     if (isUpgraded(reply)) return reply;
-    parseEnvelope(reply, await readBody(reply), `${this.transport.baseUrl}${url}`);
+    parseEnvelope(reply, await (this.options.readEnvelope ?? readBody)(reply), `${this.transport.baseUrl}${url}`);
     throw new ApiError(reply.statusCode ?? 0, `Dialing failed: expected status code 101 got ${String(reply.statusCode)}`);
   }
 

@@ -67,6 +67,9 @@ const cpuTopology: Uses = ({ config }) => (isCpuTopology(config['limits.cpu']) ?
 const refreshEvacuation: Uses = ({ config }) =>
   config['cluster.evacuate'] === 'refresh-migrate' ? ['cluster.evacuate to refresh-migrate'] : [];
 
+const serverWildcards: Uses = ({ config }) =>
+  config['restricted.images.servers']?.includes('*.') ? ['a wildcard in restricted.images.servers'] : [];
+
 const openVSwitchBridge: Uses = ({ config }) => (config['bridge.driver'] === 'openvswitch' ? ['bridge.driver to openvswitch'] : []);
 
 const bgpPeerInterface: Uses = ({ config }) => Object.keys(config).filter((name) => /^bgp\.peers\.[^.]+\.interface$/.test(name));
@@ -127,6 +130,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('security.tags'), 22],
   [key('raw.apparmor'), 19],
   [key('restricted.images.servers'), 19],
+  [serverWildcards, 24],
   [keysBelow('security.bpffs.'), 22],
   [key('restricted.storage-pools.access'), 19],
   [key('restricted.virtual-machines.nesting'), 19],

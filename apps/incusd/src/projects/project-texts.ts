@@ -57,7 +57,10 @@ export const PROJECT_TEXTS: KeyTexts = {
   'restricted.devices.usb': allowed('USB devices may be passed through'),
   'restricted.idmap.gid': ['Host GIDs that `raw.idmap` may map, such as `1000-1010`.', 'none'],
   'restricted.idmap.uid': ['Host UIDs that `raw.idmap` may map, such as `1000-1010`.', 'none'],
-  'restricted.images.servers': ['Host names of the servers that images may be downloaded from or pushed to, separated by commas.', 'all'],
+  'restricted.images.servers': [
+    'Host names of the servers that images may be downloaded from or pushed to, separated by commas. Redirects, token servers and CDNs count too. `*.example.com` stands for all hosts below that domain.',
+    'all',
+  ],
   'restricted.networks.access': ['Networks that may be used, separated by commas.', 'all'],
   'restricted.networks.integrations': ['Network integrations that may be used, separated by commas.', 'all'],
   'restricted.networks.subnets': [

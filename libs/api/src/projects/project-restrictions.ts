@@ -305,8 +305,17 @@ export const poolAllowed = (config: ConfigMap, pool: string): boolean =>
   config[`limits.disk.pool.${pool}`] !== '0' && isListed(config, POOLS, pool);
 
 /** @param host As in the server's URL: with the port, unless that is the default one. */
-export const imageServerAllowed = (restrictions: ConfigMap, host: string): boolean =>
-  isListed({ ...restrictions, [IMAGE_SERVERS]: restrictions[IMAGE_SERVERS]?.toLowerCase() ?? '' }, IMAGE_SERVERS, host);
+export function imageServerAllowed(restrictions: ConfigMap, host: string): boolean {
+  if (!limitsImageServers(restrictions)) return true;
+  // Docker Hub has two names: users write the first, and clients connect to the second.
+  const names = host === 'registry-1.docker.io' ? ['docker.io', 'index.docker.io', host] : [host];
+  return listed(restrictions, IMAGE_SERVERS)
+    .map((entry) => entry.toLowerCase())
+    .some((entry) => names.includes(entry) || (entry.startsWith('*.') && host.endsWith(entry.slice(1))));
+}
+
+export const limitsImageServers = (restrictions: ConfigMap): boolean =>
+  isRestrictedProject(restrictions) && (restrictions[IMAGE_SERVERS] ?? '') !== '';
 
 /** A download without a hash hands out whatever a URL serves, also on networks that only the daemon reaches. */
 export const unverifiedDownloadsAllowed = (restrictions: ConfigMap): boolean =>

@@ -1,8 +1,9 @@
 import { architectureOfNode } from '@incus/api/values/architecture.js';
+import { Fault } from '@incus/base/fault.js';
 import { StatusFault } from '../web/download.js';
 import { readText, type WebClient } from '../web/web-client.js';
-import { StreamCatalog } from './catalog.js';
-import { imagesOf, parseObject, productPaths, type StreamImage } from './products.js';
+import { catalogOf, type StreamCatalog } from '@incus/api/images/stream-catalog.js';
+import { parseObject, productPaths, type StreamList } from '@incus/api/images/stream-products.js';
 
 const MiB = 1024 * 1024;
 
@@ -10,6 +11,7 @@ const MiB = 1024 * 1024;
 export const STREAM_LIMITS = {
   indexBytesMax: 8 * MiB,
   productsBytesMax: 64 * MiB,
+  allProductsBytesMax: 128 * MiB,
   /** Lists of images that an index may name. */
   listsMax: 32,
 } as const;
@@ -42,15 +44,24 @@ export class SimplestreamsClient {
 
   /** @throws Error when the server cannot be reached and nothing is kept of it; for an index that is none */
   async catalog(signal?: AbortSignal): Promise<StreamCatalog> {
+    return catalogOf(await this.lists(signal), architectureOfNode(process.arch));
+  }
+
+  /** For a caller that parses the lists in a different thread. @throws Error as {@link catalog} */
+  async lists(signal?: AbortSignal): Promise<StreamList[]> {
     const index = await this.document(INDEX_PATH, STREAM_LIMITS.indexBytesMax, signal);
     const paths = productPaths(parseObject(index, `stream JSON from "${this.url}/${INDEX_PATH}"`));
     if (paths.length > STREAM_LIMITS.listsMax) throw new Error(`The image server has more than ${STREAM_LIMITS.listsMax} lists of images`);
-    const images: StreamImage[] = [];
+    const lists: StreamList[] = [];
+    let left: number = STREAM_LIMITS.allProductsBytesMax;
     for (const path of new Set(paths)) {
-      const products = await this.document(path, STREAM_LIMITS.productsBytesMax, signal);
-      images.push(...imagesOf(parseObject(products, `products JSON from "${path}"`)));
+      const text = await this.document(path, STREAM_LIMITS.productsBytesMax, signal);
+      left -= text.length;
+      if (left < 0)
+        throw new Error(`The lists of the image server are larger than ${STREAM_LIMITS.allProductsBytesMax / MiB} MiB together`);
+      lists.push({ path, text });
     }
-    return new StreamCatalog(images, architectureOfNode(process.arch));
+    return lists;
   }
 
   fileUrl(path: string): string {
@@ -67,7 +78,8 @@ export class SimplestreamsClient {
       if (isNew) await this.cache?.set(url, document);
       return document.text;
     } catch (error) {
-      if (kept === undefined || signal?.aborted === true) throw error;
+      // A Fault is the refusal of a redirect, which the user must see.
+      if (kept === undefined || error instanceof Fault || signal?.aborted === true) throw error;
       return kept.text;
     }
   }

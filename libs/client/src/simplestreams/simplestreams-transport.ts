@@ -5,8 +5,8 @@ import { errorEnvelope } from '@incus/api/values/envelope.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { Transport, TransportRequest, Upgraded } from '../transport.js';
 import { download } from '../web/download.js';
-import type { StreamCatalog } from './catalog.js';
-import type { StreamFile, StreamImage } from './products.js';
+import type { StreamCatalog } from '@incus/api/images/stream-catalog.js';
+import type { StreamFile, StreamImage } from '@incus/api/images/stream-products.js';
 import type { SimplestreamsClient } from './simplestreams-client.js';
 
 /**

@@ -1,8 +1,10 @@
 import { Agent, request as httpRequest, type ClientRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { Agent as TlsAgent, request as httpsRequest } from 'node:https';
 import { X509Certificate } from 'node:crypto';
-import type { Socket } from 'node:net';
+import { once } from 'node:events';
+import { connect as tcpConnect, type Socket } from 'node:net';
 import { pipeline, type Duplex, type Readable } from 'node:stream';
+import { StringDecoder } from 'node:string_decoder';
 import { connect as tlsConnect, createSecureContext, type ConnectionOptions, type SecureContext, type TLSSocket } from 'node:tls';
 import { callbackify } from 'node:util';
 import { withoutBrackets } from '@incus/base/host-port.js';
@@ -27,6 +29,8 @@ export interface WebOptions {
   /** A server that says nothing for so long is given up, before its answer and within it. */
   readonly silenceMs?: number;
   readonly env?: Env;
+  /** Called before each request and connection, also after a redirect. What it throws reaches the caller unchanged. */
+  readonly admit?: (url: URL) => void;
 }
 
 export interface WebRequest {
@@ -67,6 +71,7 @@ export class WebClient {
   /** One exchange. Redirections are answers like others. @throws Error when there is no answer, in the words of stock clients */
   async exchange(address: string, request: WebRequest = {}): Promise<IncomingMessage> {
     const url = webUrl(address);
+    this.options.admit?.(url);
     const method = request.method ?? 'GET';
     try {
       return await this.send(url, method, request);
@@ -92,6 +97,17 @@ export class WebClient {
       current = next.href;
     }
     throw new Error(`Get "${address}": stopped after ${REDIRECTS_MAX} redirects`);
+  }
+
+  /** A TCP connection to the host of an HTTPS URL, for a caller that speaks TLS itself. @throws Error */
+  async connect(address: string, signal: AbortSignal): Promise<Duplex> {
+    const url = webUrl(address);
+    this.options.admit?.(url);
+    const proxy = proxyFor(url, this.proxies);
+    if (proxy !== undefined) return this.tunnel(proxy, url, signal);
+    const socket = tcpConnect({ host: hostOf(url), port: portOf(url), signal });
+    await once(socket, 'connect');
+    return socket;
   }
 
   private async send(url: URL, method: string, request: WebRequest): Promise<IncomingMessage> {
@@ -225,7 +241,9 @@ export class WebClient {
 
 /** The whole body as text. @throws Error when it is longer than `bytesMax` */
 export async function readText(reply: IncomingMessage, bytesMax: number): Promise<string> {
-  const chunks: Buffer[] = [];
+  // Decoded piece by piece: a long text would otherwise block the thread.
+  const decoder = new StringDecoder();
+  let text = '';
   let bytes = 0;
   for await (const chunk of new ProgressGuard().watch(reply)) {
     bytes += chunk.length;
@@ -233,9 +251,9 @@ export async function readText(reply: IncomingMessage, bytesMax: number): Promis
       reply.destroy();
       throw new Error(`The reply is larger than ${bytesMax} bytes`);
     }
-    chunks.push(chunk);
+    text += decoder.write(chunk);
   }
-  return Buffer.concat(chunks).toString('utf8');
+  return text + decoder.end();
 }
 
 function webUrl(address: string): URL {

@@ -1,10 +1,10 @@
 import type { FaultKind } from '@incus/base/fault.js';
-import type { Readers } from './readers.js';
+import type { Document, Readers } from './readers.js';
 
 /** One at a time; the answer follows. */
 export interface Request {
   readonly reader: keyof Readers;
-  readonly document: string | Uint8Array;
+  readonly document: Document;
 }
 
 export type Answer =

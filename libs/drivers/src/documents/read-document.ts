@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { Answer, Request } from './protocol.js';
-import { READERS, type Readers } from './readers.js';
+import { type Document, READERS, type Readers } from './readers.js';
 
 /** Longer ones would keep everybody else waiting for more than some milliseconds. In characters or bytes. */
 export const SHORT_DOCUMENT_MAX = 64 * 1024;
@@ -21,10 +21,13 @@ export async function readDocument<K extends keyof Readers>(
   reader: K,
   document: Parameters<Readers[K]>[0],
 ): Promise<ReturnType<Readers[K]>> {
-  const read = READERS[reader] as (document: string | Uint8Array) => ReturnType<Readers[K]>;
-  if (document.length <= SHORT_DOCUMENT_MAX) return read(document);
+  const read = READERS[reader] as (document: Document) => ReturnType<Readers[K]>;
+  if (lengthOf(document) <= SHORT_DOCUMENT_MAX) return read(document);
   return (await thread.ask({ reader, document })) as ReturnType<Readers[K]>;
 }
+
+const lengthOf = (document: Document): number =>
+  typeof document === 'object' && 'lists' in document ? document.lists.reduce((sum, { text }) => sum + text.length, 0) : document.length;
 
 interface Waiting {
   readonly resolve: (answer: Answer) => void;

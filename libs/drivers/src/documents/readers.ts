@@ -1,6 +1,7 @@
 import { messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { parseBackupConfig, parseBackupIndex, parseBucketIndex } from './backup-index.js';
+import { listedAliases, listedImage } from './image-lists.js';
 import { parseMetadataYaml, parseWrittenMetadata } from './metadata-yaml.js';
 
 /** What is made of a document, by name: functions do not travel between threads. */
@@ -19,5 +20,8 @@ export const READERS = {
   backupIndex: parseBackupIndex,
   backupConfig: parseBackupConfig,
   bucketIndex: parseBucketIndex,
+  listedImage,
+  listedAliases,
 };
 export type Readers = typeof READERS;
+export type Document = Parameters<Readers[keyof Readers]>[0];

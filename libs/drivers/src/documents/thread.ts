@@ -1,14 +1,14 @@
 import { parentPort } from 'node:worker_threads';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { Answer, Request } from './protocol.js';
-import { READERS } from './readers.js';
+import { type Document, READERS } from './readers.js';
 
 /** The thread that reads long documents. */
 parentPort?.on('message', ({ reader, document }: Request) => {
-  parentPort?.postMessage(answerTo(READERS[reader] as (document: string | Uint8Array) => unknown, document));
+  parentPort?.postMessage(answerTo(READERS[reader] as (document: Document) => unknown, document));
 });
 
-function answerTo(read: (document: string | Uint8Array) => unknown, document: string | Uint8Array): Answer {
+function answerTo(read: (document: Document) => unknown, document: Document): Answer {
   try {
     return { value: read(document) };
   } catch (error) {

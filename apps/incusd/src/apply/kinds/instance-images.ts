@@ -5,7 +5,7 @@ import type { ApplyObject } from '@incus/api/server/apply.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
-import { requireImageServer } from '../../storage/migration/outgoing-connections.js';
+import { requireImageServer } from '../../config/outgoing-calls.js';
 import { ImageSource, isRemote, type SourceImage } from '../../images/image-source.port.js';
 import type { Scene } from '../core/scene.js';
 

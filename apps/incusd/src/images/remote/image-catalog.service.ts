@@ -3,15 +3,16 @@ import type { ImageCatalog } from '@incus/api/images/image-catalog.js';
 import { architectureOf, architectureOfNode } from '@incus/api/values/architecture.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
-import type { SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
+import type { OfferedImage } from '@incus/drivers/documents/image-lists.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
-import { type OfferedImage, offeredImages, runnableImages } from './catalog-images.js';
+import { runnableImages } from './catalog-images.js';
 import { RemoteServers } from './remote-servers.js';
+import type { StreamsServer } from './streams-server.js';
 
 /** A person waits in front of a form. */
 const TIME_LIMIT_MS = 10_000;
@@ -58,7 +59,7 @@ export class ImageCatalogService {
     return new Set(hosts.map(({ arch }) => architectureOf(arch)));
   }
 
-  private imagesAt(key: string, client: SimplestreamsClient): Promise<readonly OfferedImage[]> {
+  private imagesAt(key: string, client: StreamsServer): Promise<readonly OfferedImage[]> {
     const known = this.kept.get(key);
     if (known !== undefined && performance.now() < known.expiresAt) return known.images;
     const entry = { expiresAt: performance.now() + KEPT_MS, images: download(client) };
@@ -71,11 +72,12 @@ export class ImageCatalogService {
   }
 }
 
-async function download(client: SimplestreamsClient): Promise<OfferedImage[]> {
+async function download(client: StreamsServer): Promise<OfferedImage[]> {
   const signal = AbortSignal.timeout(TIME_LIMIT_MS);
   try {
-    return offeredImages((await client.catalog(signal)).images());
+    return await client.offered(signal);
   } catch (cause) {
+    if (cause instanceof Fault && cause.kind === 'forbidden') throw cause;
     const reason = signal.aborted ? `no complete answer within ${TIME_LIMIT_MS / 1000} s` : messageOf(cause);
     const advice = 'Check the address, the network and core.proxy_https';
     throw new Fault('unavailable', `Cannot list the images of ${quote(new URL(client.url).host)}: ${reason}. ${advice}`, {}, { cause });

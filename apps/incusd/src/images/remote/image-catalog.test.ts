@@ -3,10 +3,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { ImageCatalog } from '@incus/api/images/image-catalog.js';
-import { StreamCatalog } from '@incus/client/simplestreams/catalog.js';
-import { imagesOf } from '@incus/client/simplestreams/products.js';
+import { StreamCatalog } from '@incus/api/images/stream-catalog.js';
+import { imagesOf } from '@incus/api/images/stream-products.js';
+import { offeredImages } from '@incus/drivers/documents/image-lists.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { offeredImages, runnableImages } from './catalog-images.js';
+import { runnableImages } from './catalog-images.js';
 
 const OWN = process.arch === 'arm64' ? { short: 'arm64', name: 'aarch64' } : { short: 'amd64', name: 'x86_64' };
 

@@ -3,8 +3,7 @@ import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { ImageExportPost } from '@incus/api/images/image.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { uploadImage } from '@incus/client/image-transfer.js';
-import { IncusClient, path } from '@incus/client/incus-client.js';
-import { WebTransport } from '@incus/client/web/web-transport.js';
+import { type IncusClient, path } from '@incus/client/incus-client.js';
 import { getImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
@@ -14,6 +13,7 @@ import { OperationsService } from '../../operations/operations.service.js';
 import { StoreOf } from '../../store.port.js';
 import { announce } from '../image-events.js';
 import { ImageFetcher } from '../image-fetcher.js';
+import { strangerClient } from './incus-server.js';
 import { remoteFault } from './remote-server.js';
 import { RemoteServers } from './remote-servers.js';
 
@@ -34,8 +34,7 @@ export class ImagePushService {
   async push(caller: Caller, prefix: string, post: ImageExportPost): Promise<Operation> {
     const image = await this.store.read((view) => getImage(view, { project: caller.project }, prefix));
     if (!/^https?:\/\/./.test(post.target) || !URL.canParse(post.target)) throw invalid('Invalid target for the image push');
-    const transport = new WebTransport(this.servers.web(caller.project, post.target, post.certificate), post.target);
-    const client = new IncusClient(transport, { project: post.project === '' ? undefined : post.project });
+    const client = strangerClient(this.servers.web(caller.project, post.target, post.certificate), post.target, post.project);
     return this.operations.begin(caller, {
       description: 'Downloading image',
       project: caller.project,

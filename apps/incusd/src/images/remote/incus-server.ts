@@ -3,13 +3,27 @@ import { Readable } from 'node:stream';
 import { decode } from '@incus/api/values/decode.js';
 import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
 import { type RemoteImageInfo, RemoteImageSchema } from '@incus/api/images/image.schema.js';
+import { requireFewValues } from '@incus/base/bounded-json.js';
 import { ApiError } from '@incus/client/api-error.js';
 import { IncusClient, path } from '@incus/client/incus-client.js';
 import { bodyOf } from '@incus/client/web/download.js';
-import type { WebClient } from '@incus/client/web/web-client.js';
+import { readText, type WebClient } from '@incus/client/web/web-client.js';
 import { WebTransport } from '@incus/client/web/web-transport.js';
 import { type ReceivedImage, receiveImage } from '@incus/drivers/image/packing/image-upload.js';
 import { checkedInfo, remoteFault, type ReceiveOptions, type RemotePlace, type RemoteServer } from './remote-server.js';
+
+/** The properties of an image can have 4 MiB. */
+const REPLY_BYTES_MAX = 5 * 1024 * 1024;
+
+/** A client for a server that a user has named. @param project Empty: its default. */
+export function strangerClient(web: WebClient, url: string, project: string): IncusClient {
+  const readEnvelope = async (reply: IncomingMessage): Promise<Buffer> => {
+    const text = await readText(reply, REPLY_BYTES_MAX);
+    requireFewValues(text);
+    return Buffer.from(text);
+  };
+  return new IncusClient(new WebTransport(web, url), { project: project === '' ? undefined : project, readEnvelope });
+}
 
 /** Another Incus server: its public images, and private ones with a secret. */
 export class IncusServer implements RemoteServer {
@@ -19,7 +33,7 @@ export class IncusServer implements RemoteServer {
     web: WebClient,
     private readonly place: RemotePlace,
   ) {
-    this.client = new IncusClient(new WebTransport(web, place.server), { project: place.project === '' ? undefined : place.project });
+    this.client = strangerClient(web, place.server, place.project);
   }
 
   async find(name: string, type: string, signal: AbortSignal): Promise<RemoteImageInfo> {

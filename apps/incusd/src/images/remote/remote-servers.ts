@@ -1,19 +1,19 @@
 import { Injectable } from '@nestjs/common';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { type DocumentCache, type KeptDocument, SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
-import { WebClient } from '@incus/client/web/web-client.js';
+import type { WebClient } from '@incus/client/web/web-client.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { configuredProxies, USER_AGENT } from '../../config/outgoing-calls.js';
+import { projectWeb, requireImageServer, withProjectProxies } from '../../config/outgoing-calls.js';
 import { StoreOf } from '../../store.port.js';
 import { DirectServer } from './direct-server.js';
 import { withRemoteProject } from './image-origins.js';
 import { IncusServer } from './incus-server.js';
 import type { RemotePlace, RemoteServer } from './remote-server.js';
 import { StreamsServer } from './streams-server.js';
-import { requireImageServer } from '../../storage/migration/outgoing-connections.js';
 import { parseRegistry } from '@incus/api/images/oci-reference.js';
-import { withEnvironment } from '@incus/client/web/proxy.js';
+import { Locks } from '@incus/base/locks.js';
+import { Skopeo } from '@incus/drivers/image/oci/skopeo.js';
 import { Settings } from '../../config/settings.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { OciServer } from './oci-server.js';
@@ -22,6 +22,7 @@ import { OciServer } from './oci-server.js';
 @Injectable()
 export class RemoteServers {
   private readonly documents = new RecentDocuments();
+  private readonly parsing = new Locks<number>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -32,14 +33,13 @@ export class RemoteServers {
   /** @throws Fault `invalid` for a place that cannot be one, `forbidden` for one that the project may not use. */
   at(project: string, place: RemotePlace): RemoteServer {
     if (place.protocol === 'oci') return this.registry(project, place);
+    if (place.protocol === 'simplestreams') return this.streams(project, place.server, place.certificate);
     const web = this.web(project, place.server, place.certificate);
     switch (place.protocol) {
       case '':
       case 'incus':
       case 'lxd':
         return new IncusServer(web, withRemoteProject(place));
-      case 'simplestreams':
-        return new StreamsServer(new SimplestreamsClient(web, place.server, this.documentsOf(project, place.certificate)));
       case 'direct':
         return new DirectServer(web, place);
       default:
@@ -51,14 +51,17 @@ export class RemoteServers {
     this.peers.gate.require('ociImages', 'use an OCI registry');
     const registry = parseRegistry(server);
     this.store.readNow((view) => requireImageServer(view, project, `https://${registry.host}`));
-    const { https: proxy, ignoreHosts: ignoredHosts } = withEnvironment(configuredProxies(this.store), process.env);
     const { images: scratch, sidecar } = this.settings.paths;
-    return new OciServer({ registry, certificate, proxy, ignoredHosts, scratch }, sidecar);
+    return new OciServer(registry, sidecar, (work) =>
+      withProjectProxies(this.store, project, (proxies) => work(new Skopeo({ registry, certificate, proxies, scratch }))),
+    );
   }
 
-  /** A simplestreams server that a CA vouches for. @throws Fault `forbidden` */
-  streams(project: string, url: string): SimplestreamsClient {
-    return new SimplestreamsClient(this.web(project, url, ''), url, this.documentsOf(project, ''));
+  /** @param certificate Empty: a CA vouches for the server. @throws Fault `forbidden` */
+  streams(project: string, url: string, certificate = ''): StreamsServer {
+    const id = this.idOf(project);
+    const client = new SimplestreamsClient(this.web(project, url, certificate), url, this.documents.of(`${id} ${certificate}`));
+    return new StreamsServer(client, (work) => this.parsing.run(id, work));
   }
 
   /** Tells projects apart in caches. A name can pass to a different project. */
@@ -66,15 +69,11 @@ export class RemoteServers {
     return this.store.readNow((view) => getProject(view, project).id);
   }
 
-  private documentsOf(project: string, certificate: string): DocumentCache {
-    return this.documents.of(`${this.idOf(project)} ${certificate}`);
-  }
-
   /** For requests to `url` on behalf of a project. @throws Fault `forbidden`; `invalid` for an invalid certificate */
   web(project: string, url: string, certificate: string): WebClient {
     this.store.readNow((view) => requireImageServer(view, project, url));
     try {
-      return new WebClient({ certificate, proxies: configuredProxies(this.store), userAgent: USER_AGENT });
+      return projectWeb(this.store, [project], { certificate });
     } catch (error) {
       throw invalid(messageOf(error));
     }

@@ -1,39 +1,45 @@
 import { type RemoteImageInfo } from '@incus/api/images/image.schema.js';
-import type { StreamCatalog } from '@incus/client/simplestreams/catalog.js';
-import type { StreamFile } from '@incus/client/simplestreams/products.js';
+import type { StreamFile } from '@incus/api/images/stream-products.js';
+import { Fault } from '@incus/base/fault.js';
 import type { SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
 import { download } from '@incus/client/web/download.js';
+import type { ListedImage, OfferedImage } from '@incus/drivers/documents/image-lists.js';
+import { readDocument } from '@incus/drivers/documents/read-document.js';
 import { type ImagePart, type ReceivedImage, receiveImageParts } from '@incus/drivers/image/packing/image-upload.js';
 import { checkedInfo, type ReceiveOptions, remoteFault, type RemoteServer } from './remote-server.js';
 
-/** A simplestreams server. What one request learned of it holds for the rest of that request. */
+/** A simplestreams server. Its lists are parsed in the thread for documents. */
 export class StreamsServer implements RemoteServer {
-  private known: Promise<StreamCatalog> | undefined;
+  private found: ListedImage | undefined;
 
-  constructor(private readonly client: SimplestreamsClient) {}
+  /** @param exclusive Lets each project have one question in that thread, which all projects share. */
+  constructor(
+    private readonly client: SimplestreamsClient,
+    private readonly exclusive: <T>(work: () => Promise<T>) => Promise<T>,
+  ) {}
+
+  get url(): string {
+    return this.client.url;
+  }
 
   async find(name: string, type: string, signal: AbortSignal, architecture?: string): Promise<RemoteImageInfo> {
-    try {
-      const catalog = await this.catalog(signal);
-      const { image } = catalog.find(catalog.findAlias(name, type, architecture)?.target ?? name);
-      return checkedInfo(image);
-    } catch (error) {
-      throw remoteFault('Failed getting remote image info: Failed getting image', error);
-    }
+    return (await this.lookUp(name, type, signal, architecture)).image;
   }
 
   async architectures(name: string, type: string, signal: AbortSignal): Promise<readonly string[]> {
-    const byAlias = await this.catalog(signal).then(
-      (catalog) => catalog.architecturesOf(name, type),
-      (error: unknown) => {
-        throw remoteFault('Failed getting remote image info', error);
-      },
-    );
-    return byAlias.length > 0 ? byAlias : [(await this.find(name, type, signal)).architecture];
+    return (await this.lookUp(name, type, signal)).architectures;
   }
 
-  async receive(fingerprint: string, { stagingFolder, onProgress, signal, bytesMax }: ReceiveOptions): Promise<ReceivedImage> {
-    const { metadata, rootfs, image } = (await this.catalog(signal)).find(fingerprint);
+  /** The images that have an alias. @throws Error */
+  async offered(signal: AbortSignal): Promise<OfferedImage[]> {
+    const lists = await this.client.lists(signal);
+    return this.exclusive(() => readDocument('listedAliases', { lists }));
+  }
+
+  /** The image that {@link find} has returned. */
+  async receive(_fingerprint: string, { stagingFolder, onProgress, signal, bytesMax }: ReceiveOptions): Promise<ReceivedImage> {
+    if (this.found === undefined) throw new Fault('internal', 'The image was not looked up');
+    const { metadata, rootfs, image } = this.found;
     const part = (name: string, file: StreamFile): ImagePart => ({
       chunks: this.chunks(file, (bytes) => onProgress(name, bytes, file.bytes), signal),
       sha256: file.sha256,
@@ -62,7 +68,14 @@ export class StreamsServer implements RemoteServer {
     }
   }
 
-  private catalog(signal: AbortSignal): Promise<StreamCatalog> {
-    return (this.known ??= this.client.catalog(signal));
+  private async lookUp(name: string, type: string, signal: AbortSignal, architecture?: string): Promise<ListedImage> {
+    try {
+      const lists = await this.client.lists(signal);
+      const found = await this.exclusive(() => readDocument('listedImage', { lists, name, type, architecture }));
+      checkedInfo(found.image);
+      return (this.found = found);
+    } catch (error) {
+      throw remoteFault('Failed getting remote image info: Failed getting image', error);
+    }
   }
 }

@@ -8,12 +8,12 @@ import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { parseYaml } from '@incus/base/yaml-document.js';
 import { textsOf } from '@incus/base/yaml-node.js';
-import { readText, WebClient } from '@incus/client/web/web-client.js';
+import { readText } from '@incus/client/web/web-client.js';
 import { expand } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { configuredProxies, USER_AGENT } from '../../config/outgoing-calls.js';
+import { serverWeb } from '../../config/outgoing-calls.js';
 import { requestedProfiles } from './requested-profiles.js';
 
 const TIME_LIMIT_MS = 10_000;
@@ -57,7 +57,7 @@ async function namedSize(store: Store, type: string): Promise<InstanceSize> {
 
 async function download<T>(store: Store, list: string, schema: z.ZodType<T>): Promise<T> {
   const server = globalConfigNow(store).text('images.catalog_server');
-  const web = new WebClient({ proxies: configuredProxies(store), userAgent: USER_AGENT });
+  const web = serverWeb(store);
   try {
     const url = `${server.replace(/\/$/, '')}/meta/instance-types/${encodeURIComponent(list)}.yaml`;
     const reply = await web.follow(url, { signal: AbortSignal.timeout(TIME_LIMIT_MS) });

@@ -3,10 +3,9 @@ import { rm } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { EVERYDAY, Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
 import type { BackupTarget } from '@incus/api/values/backup-target.js';
-import { WebClient } from '@incus/client/web/web-client.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
-import { configuredProxies, USER_AGENT } from '../../config/outgoing-calls.js';
+import { projectWeb } from '../../config/outgoing-calls.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -84,7 +83,7 @@ export class StreamedExports {
     operation: Operation,
     signal: AbortSignal,
   ): Promise<void> {
-    const web = new WebClient({ proxies: configuredProxies(this.store), userAgent: USER_AGENT, allowsTls12: true, silenceMs: SILENCE_MS });
+    const web = projectWeb(this.store, [order.caller.project, order.owner.project], { allowsTls12: true, silenceMs: SILENCE_MS });
     const upload = new S3Upload(new S3Object(web, target));
     while (this.uploads >= UPLOADS_MAX) await once(this.uploadEnds, 'end', { signal });
     this.uploads++;

@@ -30,13 +30,6 @@ export function allowedPeer(
   throw new Fault('forbidden', `Restricted projects aren't allowed to use ${mode} mode migration. Use --mode=relay`);
 }
 
-/** @throws Fault `forbidden` for a server that is not in `restricted.images.servers` */
-export function requireImageServer(view: View, project: string, url: string): void {
-  const host = URL.canParse(url) ? new URL(url).host : url;
-  if (!imageServerAllowed(getProject(view, project).config, host))
-    throw new Fault('forbidden', `Image server ${quote(host)} isn't allowed in this project`);
-}
-
 /** A restricted project uploads backups only to the servers that it may push images to by name. @throws Fault `forbidden` */
 export function requireBackupTarget(view: View, project: string, url: string): void {
   const { config } = getProject(view, project);

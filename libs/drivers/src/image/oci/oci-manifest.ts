@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { architectureByName, supportedArchitectures } from '@incus/api/values/architecture.js';
+import { requireFewValues } from '@incus/base/bounded-json.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { listOf, numberOf, objectOf, textOf } from '../packing/runtime-config.js';
 
@@ -102,6 +103,7 @@ function architectureOf({ os, architecture, variant }: Fields): string | undefin
 
 function parsed(json: string): Fields {
   try {
+    requireFewValues(json);
     return objectOf(JSON.parse(json), 'it');
   } catch (error) {
     throw invalid(`The registry returned an invalid document: ${messageOf(error)}`);

@@ -10,9 +10,8 @@ export interface RegistryAccess {
   readonly registry: Registry;
   /** PEM of a certificate to trust besides the CAs of the system. Empty: none. */
   readonly certificate: string;
-  /** As HTTPS_PROXY and NO_PROXY. */
-  readonly proxy: string;
-  readonly ignoredHosts: string;
+  /** As HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
+  readonly proxies: { readonly http: string; readonly https: string; readonly ignoreHosts: string };
   /** Where the file with the credentials is while skopeo runs. Only root can read it. */
   readonly scratch: string;
 }
@@ -29,6 +28,7 @@ export const LAYOUT_TAG = 'image';
 
 const INSPECTION = { timeoutMs: 60_000 };
 const SILENCE_MS = 120_000;
+const PROGRESS_BYTES_MIN = 64 * 1024;
 const LOOK_MS = 250;
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024;
 /** Layers that were not compressed with gzip may grow. */
@@ -59,9 +59,10 @@ export class Skopeo {
     let last = { bytes: 0, atMs: Date.now() };
     const look = async (): Promise<void> => {
       const arrived = (await bytesIn(layout)) + (await bytesIn(join(layout, 'blobs/sha256')));
-      if (arrived !== last.bytes) last = { bytes: arrived, atMs: Date.now() };
+      if (Math.abs(arrived - last.bytes) >= PROGRESS_BYTES_MIN) last = { bytes: arrived, atMs: Date.now() };
       if (arrived > GROWTH_MAX * bytes + DOCUMENT_BYTES_MAX) throw invalid('The registry sends more data than the manifest announces');
-      if (Date.now() - last.atMs > SILENCE_MS) throw new Fault('unavailable', `The registry sent nothing for ${SILENCE_MS / 1000} s`);
+      if (Date.now() - last.atMs > SILENCE_MS)
+        throw new Fault('unavailable', `The registry sent less than ${PROGRESS_BYTES_MIN / 1024} KiB in ${SILENCE_MS / 1000} s`);
       onProgress(Math.min(arrived, bytes));
     };
     const timer = setInterval(() => void look().catch((error: unknown) => guard.abort(error)), LOOK_MS);
@@ -111,8 +112,8 @@ export class Skopeo {
 
   private environment(home: string): Record<string, string> {
     const inherited = ['PATH', 'SSL_CERT_FILE', 'SSL_CERT_DIR'].map((name): [string, string] => [name, process.env[name] ?? '']);
-    const { proxy, ignoredHosts } = this.access;
-    return { ...Object.fromEntries(inherited), HOME: home, HTTPS_PROXY: proxy, NO_PROXY: ignoredHosts };
+    const { http, https, ignoreHosts } = this.access.proxies;
+    return { ...Object.fromEntries(inherited), HOME: home, HTTP_PROXY: http, HTTPS_PROXY: https, NO_PROXY: ignoreHosts };
   }
 
   /** A registry may repeat the credentials in its error. */

@@ -1,5 +1,16 @@
-import { ARCHITECTURES } from '@incus/api/values/architecture.js';
-import type { Image } from '@incus/api/images/image.js';
+import { requireFewValues } from '@incus/base/bounded-json.js';
+import { ARCHITECTURES } from '../values/architecture.js';
+import type { Image } from './image.js';
+
+/** A list of products, not parsed yet. */
+export interface StreamList {
+  readonly path: string;
+  readonly text: string;
+}
+
+/** Each image repeats the texts of its product, so a short list could describe gigabytes. Products beyond these limits are left out. */
+const TEXT_MAX = 4096;
+const NAMES_MAX = 64;
 
 /** A file of an image as its server's index has it. */
 export interface StreamFile {
@@ -41,8 +52,9 @@ type Json = Readonly<Record<string, unknown>>;
 const objectOf = (value: unknown): Json => (typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Json) : {});
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 
-/** @throws Error for a text that is no JSON object. */
-export function parseObject(text: string, what: string): Json {
+/** @throws Error for a text that is no JSON object, or has too many values. */
+export function parseObject(text: string, what: string, valuesMax?: number): Json {
+  requireFewValues(text, valuesMax);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -73,13 +85,24 @@ export function imagesOf(products: Json): StreamImage[] {
 function imagesOfProduct(product: Json): StreamImage[] {
   const arch = textOf(product['arch']);
   const architecture = ARCHITECTURES.find(({ name, aliases }) => name === arch || aliases.includes(arch))?.name;
-  if (architecture === undefined) return [];
+  if (architecture === undefined || !isModest(product)) return [];
   return Object.entries(objectOf(product['versions'])).flatMap(([serial, version]) => {
     const createdAt = dateOf(serial.slice(0, 8));
     if (createdAt === undefined) return [];
     const described = { product, serial, architecture, createdAt, label: textOf(objectOf(version)['label']) };
+    if (serial.length > TEXT_MAX || described.label.length > TEXT_MAX) return [];
     return imagesOfVersion(described, Object.values(objectOf(objectOf(version)['items'])).map(objectOf));
   });
+}
+
+function isModest(product: Json): boolean {
+  const requirements = Object.entries(objectOf(product['requirements']));
+  const texts = [
+    ...['os', 'release', 'release_title', 'version', 'variant', 'aliases', 'support_eol'].map((key) => product[key]),
+    ...requirements.flat(),
+  ];
+  if (requirements.length > NAMES_MAX || texts.some((text) => textOf(text).length > TEXT_MAX)) return false;
+  return textOf(product['aliases']).split(',').length <= NAMES_MAX;
 }
 
 interface Described {
@@ -168,7 +191,7 @@ const isHash = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
 /** Only files below the server's own address: no other place, nothing that a name of a file here could be made of. */
 function requireInside(path: string, where: string): string {
   // eslint-disable-next-line no-control-regex
-  const isPlain = path !== '' && !/[\u0000-\u001f\u007f\\?#%]/.test(path) && !path.startsWith('/');
+  const isPlain = path !== '' && path.length <= TEXT_MAX && !/[\u0000-\u001f\u007f\\?#%]/.test(path) && !path.startsWith('/');
   if (!isPlain || path.split('/').some((part) => part === '..' || part === '.' || part === ''))
     throw new Error(`Invalid path ${JSON.stringify(path.slice(0, 100))} in the ${where} of the image server`);
   return path;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { StreamCatalog } from './catalog.js';
-import { imagesOf, parseObject, productPaths } from './products.js';
+import { StreamCatalog } from './stream-catalog.js';
+import { imagesOf, parseObject, productPaths } from './stream-products.js';
 
 const hash = (digit: string): string => digit.repeat(64);
 const file = (ftype: string, digit: string, more: object = {}): object => ({

@@ -1,7 +1,17 @@
-import { supportedArchitectures } from '@incus/api/values/architecture.js';
-import type { Image } from '@incus/api/images/image.js';
-import type { ImageAliasesEntry } from '@incus/api/images/image-alias.js';
-import { preferenceOf, type StreamImage } from './products.js';
+import { supportedArchitectures } from '../values/architecture.js';
+import type { Image } from './image.js';
+import type { ImageAliasesEntry } from './image-alias.js';
+import { imagesOf, parseObject, preferenceOf, type StreamImage, type StreamList } from './stream-products.js';
+
+/** Of one list. A real one has a value for about each 60 bytes. */
+const VALUES_MAX = 1_500_000;
+
+/** @param native The architecture of the host. @throws Error for an invalid list */
+export const catalogOf = (lists: readonly StreamList[], native: string): StreamCatalog =>
+  new StreamCatalog(
+    lists.flatMap(({ path, text }) => imagesOf(parseObject(text, `products JSON from "${path}"`, VALUES_MAX))),
+    native,
+  );
 
 interface CatalogAlias extends ImageAliasesEntry {
   readonly architecture: string;
