@@ -168,7 +168,7 @@ static void stream(void)
 		REQUIRE(write_all(STDIN_FILENO, &length, 4) == 0 && write_all(STDIN_FILENO, packet, packet_size) == 0);
 	}
 	REQUIRE(lseek(STDIN_FILENO, 0, SEEK_SET) == 0);
-	sftp_serve(proc_descriptors);
+	sftp_serve(proc_descriptors, sftp_answer);
 	answer_flush();
 	empty(STDIN_FILENO);
 	empty(STDOUT_FILENO);

@@ -94,7 +94,7 @@ static void isolate(const char *root)
 	struct ifreq loopback = { .ifr_name = "lo", .ifr_flags = IFF_UP };
 	int fd;
 
-	proc_descriptors = open("/proc/self/fd", O_PATH | O_DIRECTORY);
+	proc_descriptors = open("/proc", O_PATH | O_DIRECTORY);
 	REQUIRE(unshare(CLONE_NEWNS | CLONE_NEWNET) == 0 && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0);
 	REQUIRE(mount("fuzz", root, "tmpfs", MS_NODEV | MS_NOSUID, "size=32m") == 0 && chroot(root) == 0 && chdir("/") == 0);
 	fd = socket(AF_INET, SOCK_DGRAM, 0);

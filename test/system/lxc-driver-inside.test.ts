@@ -5,12 +5,13 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
+import { CUT_NOTICE, isCut, makeRoom, RECORDED } from '@incus/drivers/instance/recorded-output.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
 import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
 import { SftpClient } from '@incus/client/sftp-client.js';
 import { writeBySftp } from '../fixtures/sftp-files.js';
-import { bed, hostCommand, request, run, SIDECAR, specOf, start, until, useBed, when } from '../fixtures/lxc-bed.js';
+import { bed, groupsNamed, hostCommand, request, run, SIDECAR, specOf, start, until, useBed, when } from '../fixtures/lxc-bed.js';
 
 // Whatever waits has a deadline of its own; this one is for a machine with other work to do.
 jest.setTimeout(60_000);
@@ -119,7 +120,11 @@ when('inside containers on LXC', () => {
 
     test('what is left running goes on writing to the files that the command was given', async () => {
       await running();
-      const output = { stdout: join(bed.base, 'exec.stdout'), stderr: join(bed.base, 'exec.stderr') };
+      const output = {
+        stdout: join(bed.base, 'exec.stdout'),
+        stderr: join(bed.base, 'exec.stderr'),
+        room: await makeRoom(join(bed.base, 'room')),
+      };
       const script = '(until [ -e /tmp/go ]; do sleep 0.01; done; echo late; echo late >&2) & cat; echo early';
       const session = await bed.driver.exec(spec, handle, request(['sh', '-c', script], { output }));
       for (const stream of [session.stdout, session.stderr]) stream?.resume();
@@ -131,6 +136,19 @@ when('inside containers on LXC', () => {
       await expect(bed.driver.exec(spec, handle, request(['true'], { output: { ...output, stdout: bed.base } }))).rejects.toThrow(
         /Is a directory/,
       );
+    });
+
+    test('recorded output is cut at its limit, and the command runs to its end', async () => {
+      await running();
+      const folder = join(bed.base, 'recorded');
+      const output = { stdout: join(folder, 'stdout'), stderr: join(folder, 'stderr'), room: await makeRoom(folder) };
+      expect((await run(spec, handle, 'head -c 40000000 /dev/zero && echo done >&2', { output })).code).toBe(0);
+      expect(statSync(output.stdout).size).toBe(RECORDED.fileBytes + CUT_NOTICE.length);
+      expect([await isCut(output.stdout), readFileSync(output.stderr, 'utf8')]).toEqual([true, 'done\n']);
+      const more = ['a', 'b', 'c', 'd'].map((name) => ({ ...output, stdout: join(folder, name) }));
+      await Promise.all(more.map((one) => run(spec, handle, 'head -c 16000000 /dev/zero', { output: one })));
+      const bytes = readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
+      expect(Math.floor(bytes / 1024)).toBe(RECORDED.instanceBytes / 1024);
     });
 
     test('any user can open the standard streams by name, as scripts do', async () => {
@@ -249,6 +267,24 @@ when('inside containers on LXC', () => {
         await expect(client.openReadStream('/root').then(text)).rejects.toThrow('is a directory');
         client.close();
       }
+    });
+
+    test('files that are pushed to a tmpfs count towards limits.memory, and the container survives the refusal', async () => {
+      const spec = specOf('tmpfs', { config: { 'limits.memory': '32MiB', 'limits.memory.swap': 'false' } });
+      const handle = await start(spec);
+      expect((await run(spec, handle, 'mount -t tmpfs -o size=1g tmpfs /mnt')).code).toBe(0);
+      const client = await connect(spec, handle);
+      const mebibytes = (count: number): Buffer[] => Array.from({ length: count }, () => Buffer.alloc(0)).fill(Buffer.alloc(1024 ** 2, 1));
+      await expect(writeBySftp(client, '/mnt/large', mebibytes(64))).rejects.toThrow('files in a tmpfs count towards limits.memory');
+      await writeBySftp(client, '/mnt/small', mebibytes(8));
+      await writeBySftp(client, '/root/large', mebibytes(64));
+      expect((await run(spec, handle, 'stat -c %s /mnt/large /mnt/small /root/large')).stdout).toBe('0\n8388608\n67108864');
+      expect((await bed.driver.state(spec, handle)).memory.usage).toBeGreaterThan(8 * 1024 ** 2);
+      await bed.driver.freeze(spec);
+      await writeBySftp(client, '/root/while-frozen', mebibytes(1));
+      await bed.driver.unfreeze(spec);
+      await bed.driver.kill(spec);
+      await until('its cgroups to go', () => groupsNamed(spec.key).length === 0);
     });
 
     test('what is no SFTP ends the connection, broken requests get an answer', async () => {

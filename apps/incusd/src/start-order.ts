@@ -44,6 +44,7 @@ import { ExportRecovery } from './storage/exports/export-recovery.js';
 import { ExportSweeper } from './storage/exports/export-sweeper.js';
 import { InstanceExportKind } from './instances/exports/instance-export-kind.js';
 import { HealthMonitor } from './instances/health-checks/health-monitor.js';
+import { LogTrimmer } from './instances/logs/log-trimmer.js';
 import { UnhealthyRestarts } from './instances/lifecycle/unhealthy-restarts.js';
 import { InstanceAutostart } from './instances/startup/instance-autostart.js';
 import { InterruptedUpdates } from './instances/startup/interrupted-updates.js';
@@ -260,6 +261,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     // Apart from its stop: it resolves the warnings of earlier runs that no step above has raised again.
     { start: () => warnings.start() },
     nest.get(DiskWatch),
+    nest.get(LogTrimmer),
     nest.get(UsageSweeper),
     nest.get(UsageRecorder),
 

@@ -302,7 +302,7 @@ int command_dhcp(int argc, char **argv)
 		return 2;
 	}
 	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
-	int parent = detach(), log = open_file(argv[LOG], O_CREAT | O_TRUNC);
+	int parent = detach(), log = open_file(argv[LOG], O_CREAT | O_TRUNC | O_APPEND);
 
 	/* Whoever started it reads these streams to their end. */
 	for (int stream = 0; stream <= 2; stream++)

@@ -5,6 +5,7 @@
  * Runs a command inside a container, as confined as its init process. TERMINAL is COLUMNSxROWS or "-": with a terminal,
  * one of the container's own is used, without, the command gets three pipes; their data goes through our standard streams.
  * STDOUT and STDERR are "-", or files of the host that a command without a terminal appends to; it then has no input.
+ * With INCUS_RECORD_* in our environment, it does so through record.c.
  * STDOUT may also be "socket:PID:DESCRIPTOR:INODE", a websocket of the daemon to which we write the output as frames.
  * A limit is "nofile=SOFT:HARD", numbers or "unlimited".
  * A variable is "NAME=VALUE", or the name of a variable of our own environment that holds this text and so keeps it from "ps".
@@ -53,6 +54,8 @@ struct order {
 	int columns, rows;
 	/* NULL without files. */
 	const char *files[2];
+	/* To the recorder, or -1. */
+	int pipes[2];
 	/* NULL without a websocket. */
 	const char *handover;
 	char **cgroups, **limits, **variables, **command;
@@ -213,7 +216,7 @@ static void take_files(const struct order *order)
 
 	for (int i = 0; i < 3; i++) {
 		int flags = i == 0 ? O_RDONLY : O_WRONLY | O_CREAT | O_APPEND;
-		int fd = open(paths[i], flags | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY, 0600);
+		int fd = i > 0 && order->pipes[0] >= 0 ? order->pipes[i - 1] : open(paths[i], flags | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY, 0600);
 
 		if (fd < 0 || dup2(fd, i) < 0)
 			refuse(paths[i]);
@@ -335,8 +338,8 @@ static int exit_status(pid_t child)
 
 int command_exec(int argc, char **argv)
 {
-	struct order order = { 0 };
-	int sockets[2], handed[3] = { -1, -1, -1 }, count, pidfd;
+	struct order order = { .pipes = { -1, -1 } };
+	int sockets[2], handed[3] = { -1, -1, -1 }, count, pidfd, recorder = -1;
 	struct streams streams;
 	pid_t child;
 
@@ -350,6 +353,8 @@ int command_exec(int argc, char **argv)
 	syscall(SYS_close_range, CONTROL_FD, ~0U, 4 /* CLOSE_RANGE_CLOEXEC */);
 	prctl(PR_SET_DUMPABLE, 0);
 	signal(SIGPIPE, SIG_IGN);
+	if (order.files[0] != NULL && order.files[1] != NULL)
+		recorder = recorder_start(order.files, order.cgroups, order.pipes);
 	if (confinement_read(&order.confinement, &order.task, order.filter_cache) < 0)
 		fail("read confinement of the instance");
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) < 0)
@@ -367,6 +372,8 @@ int command_exec(int argc, char **argv)
 		run_inside(&order);
 	}
 	close(sockets[1]);
+	for (int i = 0; i < 2 && recorder >= 0; i++)
+		close(order.pipes[i]);
 	pidfd = (int)syscall(SYS_pidfd_open, child, 0);
 	if (pidfd < 0)
 		fail("watch command");
@@ -380,5 +387,9 @@ int command_exec(int argc, char **argv)
 	streams = (struct streams){ .input = handed[0], .output = order.terminal ? handed[0] : handed[1], .errors = handed[2] };
 	streams.handover = order.handover;
 	/* Without the daemon, the command still belongs to the container; losing its streams tells it what happened. */
-	return pump(&streams, order.terminal ? handed[0] : -1, CONTROL_FD, pidfd, child) ? exit_status(child) : 1;
+	if (!pump(&streams, order.terminal ? handed[0] : -1, CONTROL_FD, pidfd, child))
+		return 1;
+	if (recorder >= 0)
+		recorder_flush(recorder);
+	return exit_status(child);
 }

@@ -1,9 +1,10 @@
 /*
- * files PID START-TIME ROOT [read-only]
+ * files PID START-TIME ROOT [read-only | no-set-id | cgroups CGROUP...]
  *
  * Serves a container's tree as SFTP version 3 on descriptor 3, a socket. Of a running container (PID is not 0) the
  * tree is the one its processes see, with their user ids; of a stopped one it is ROOT, whose ids on disk are the
  * container's. Either way the tree is our root directory, so no link in it, however hostile, leads out.
+ * Requests that write run in the CGROUPs of a running container: see sftp-writer.c.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -29,7 +30,30 @@
 
 #define STREAM_FD 3
 
-static void enter_running(pid_t pid, unsigned long long start_time, char **argv)
+static void prepare_writer(const struct task *init, char **groups)
+{
+	struct writer_place place = { .events = -1, .init = init->pidfd };
+	int score = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+	char path[4096];
+
+	/* The kernel kills the writer before any process of the container. */
+	if (score < 0 || write_all(score, "1000", 4) < 0)
+		fail("raise the OOM score");
+	close(score);
+	for (; *groups != NULL && place.group_count < sizeof(place.groups) / sizeof(place.groups[0]); groups++) {
+		if ((place.groups[place.group_count++] = cgroup_open(*groups)) < 0)
+			fail("open cgroup %s", *groups);
+		if (strncmp(*groups, "unified:", 8) != 0)
+			continue;
+		snprintf(path, sizeof(path), "%s/cgroup.events", *groups + 8);
+		if ((place.events = open(path, O_RDONLY | O_CLOEXEC)) < 0)
+			fail("open %s", path);
+	}
+	if (writer_prepare(&place) < 0)
+		fail("prepare the writer");
+}
+
+static void enter_running(pid_t pid, unsigned long long start_time, char **groups, char **argv)
 {
 	struct task task;
 	int namespaces;
@@ -41,10 +65,11 @@ static void enter_running(pid_t pid, unsigned long long start_time, char **argv)
 		fail("instance is not running");
 	if ((namespaces & CLONE_NEWUSER) == 0)
 		become_memory_copy(argv);
+	if (groups != NULL)
+		prepare_writer(&task, groups);
 	namespaces &= CLONE_NEWUSER | CLONE_NEWNS;
 	if (namespaces != 0 && setns(task.pidfd, namespaces) < 0)
 		fail("join namespaces");
-	close(task.pidfd);
 	if (setgroups(0, NULL) < 0 || setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0)
 		fail("become root of the instance");
 	if (chdir("/") < 0)
@@ -90,14 +115,15 @@ int command_files(int argc, char **argv)
 {
 	struct rlimit files = { .rlim_cur = 1024, .rlim_max = 1024 };
 	bool read_only, no_set_id;
+	char **groups = argc > 6 && strcmp(argv[5], "cgroups") == 0 ? argv + 6 : NULL;
 	int descriptors;
 	pid_t pid;
 
 	errno = 0;
 	read_only = argc == 6 && strcmp(argv[5], "read-only") == 0;
 	no_set_id = argc == 6 && strcmp(argv[5], "no-set-id") == 0;
-	if (argc != 5 && !read_only && !no_set_id)
-		fail("usage: files PID START-TIME ROOT [read-only|no-set-id]");
+	if (argc != 5 && !read_only && !no_set_id && groups == NULL)
+		fail("usage: files PID START-TIME ROOT [read-only | no-set-id | cgroups CGROUP...]");
 	if (no_set_id)
 		settable_modes = 01777;
 	prctl(PR_SET_DUMPABLE, 0);
@@ -105,11 +131,11 @@ int command_files(int argc, char **argv)
 	syscall(SYS_close_range, STREAM_FD + 1, ~0U, 0);
 	pid = (pid_t)number_of(argv[2], "pid");
 	/* Before the root changes: afterwards this /proc is out of reach, and the instance's own is not to be trusted. */
-	descriptors = open("/proc/self/fd", O_PATH | O_DIRECTORY | O_CLOEXEC);
+	descriptors = open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (descriptors < 0)
 		fail("open /proc");
 	if (pid != 0)
-		enter_running(pid, strtoull(argv[3], NULL, 10), argv);
+		enter_running(pid, strtoull(argv[3], NULL, 10), groups, argv);
 	else
 		enter_stopped(argv[4], read_only);
 	if (dup2(STREAM_FD, STDIN_FILENO) < 0 || dup2(STREAM_FD, STDOUT_FILENO) < 0)
@@ -118,5 +144,5 @@ int command_files(int argc, char **argv)
 	umask(0);
 	setrlimit(RLIMIT_NOFILE, &files);
 	drop_capabilities();
-	return sftp_serve(descriptors);
+	return sftp_serve(descriptors, pid != 0 && groups != NULL ? writer_answer : sftp_answer);
 }

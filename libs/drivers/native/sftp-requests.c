@@ -2,9 +2,13 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -19,14 +23,15 @@
 enum { OPEN_READ = 1, OPEN_WRITE = 2, OPEN_APPEND = 4, OPEN_CREATE = 8, OPEN_TRUNCATE = 16, OPEN_EXCLUSIVE = 32 };
 
 struct handle {
-	bool used, append;
+	bool used, append, is_out_of_memory;
 	/* Goes up at every close, so that a handle closed long ago is not taken for its successor. */
 	uint32_t generation;
 	int fd;
+	off_t first_size;
 	DIR *directory;
 };
 
-static struct handle handles[HANDLES_MAX];
+static struct handle own_handles[HANDLES_MAX], *handles = own_handles;
 static int proc_descriptors;
 mode_t settable_modes = 07777;
 
@@ -34,12 +39,15 @@ static void answer_handle(uint32_t id, int fd, DIR *directory, bool append)
 {
 	for (uint32_t i = 0; i < HANDLES_MAX; i++) {
 		unsigned char name[8];
+		struct stat stat;
 
 		if (handles[i].used)
 			continue;
 		handles[i] = (struct handle){
 			.used = true, .append = append, .generation = handles[i].generation, .fd = fd, .directory = directory
 		};
+		if (fstat(fd, &stat) == 0)
+			handles[i].first_size = stat.st_size;
 		memcpy(name, &i, 4);
 		memcpy(name + 4, &handles[i].generation, 4);
 		answer_begin(FXP_HANDLE, id);
@@ -82,7 +90,7 @@ static int result(int returned)
  */
 static int open_existing(const char *path, int flags)
 {
-	char name[16];
+	char name[32];
 	struct stat stat;
 	int fd, held = open(path, O_PATH | O_CLOEXEC);
 
@@ -97,7 +105,7 @@ static int open_existing(const char *path, int flags)
 		errno = S_ISDIR(stat.st_mode) ? EISDIR : EACCES;
 		return -1;
 	}
-	snprintf(name, sizeof(name), "%d", held);
+	snprintf(name, sizeof(name), "self/fd/%d", held);
 	fd = openat(proc_descriptors, name, flags | O_CLOEXEC);
 	close(held);
 	return fd;
@@ -207,6 +215,10 @@ static void do_write(struct reader *reader, uint32_t id)
 		answer_errno(id, EBADF);
 		return;
 	}
+	if (handle->is_out_of_memory) {
+		answer_errno(id, ERROR_MEMORY);
+		return;
+	}
 	while (size > 0) {
 		ssize_t count = handle->append ? write(handle->fd, data, size) : pwrite(handle->fd, data, size, (off_t)offset);
 
@@ -256,7 +268,7 @@ static void do_fstat(struct reader *reader, uint32_t id)
 	if (handle == NULL)
 		answer_errno(id, EBADF);
 	else
-		answer_stat(id, fstat(handle->directory != NULL ? dirfd(handle->directory) : handle->fd, &stat), &stat);
+		answer_stat(id, fstat(handle->fd, &stat), &stat);
 }
 
 /* On a path (`fd` is AT_FDCWD) or, with an empty path, on an open file. Owner before mode: a change of owner drops set-id bits. */
@@ -307,7 +319,7 @@ static void do_fsetstat(struct reader *reader, uint32_t id)
 	if (handle == NULL)
 		answer_errno(id, EBADF);
 	else
-		answer_errno(id, result(set_attributes(handle->directory != NULL ? dirfd(handle->directory) : handle->fd, "",
+		answer_errno(id, result(set_attributes(handle->fd, "",
 						       &attributes)));
 }
 
@@ -325,7 +337,7 @@ static void do_opendir(struct reader *reader, uint32_t id)
 	if (directory == NULL)
 		answer_errno(id, errno);
 	else
-		answer_handle(id, -1, directory, false);
+		answer_handle(id, dirfd(directory), directory, false);
 }
 
 /* As `ls -l` prints it, for people: programs use the attributes. */
@@ -584,5 +596,76 @@ bool sftp_answer(int descriptors, const unsigned char *packet, size_t size)
 	/* Requests answer only when all their fields were there. */
 	if (reader.broken)
 		answer_status(id, FX_BAD_MESSAGE, "Malformed request");
+	return true;
+}
+
+/* --- for the writer --- */
+
+int sftp_share_handles(void)
+{
+	handles = mmap(NULL, sizeof(own_handles), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	return handles == MAP_FAILED ? -1 : 0;
+}
+
+/* In an overlay, a rename or a change of attributes copies the whole file. */
+bool sftp_writes(const unsigned char *packet, size_t size)
+{
+	struct reader reader = { .next = packet, .end = packet + size };
+	enum packet type = read_u8(&reader);
+	char text[4096];
+
+	read_u32(&reader);
+	if (reader.broken || (type != FXP_OPEN && type != FXP_EXTENDED))
+		return !reader.broken && (type == FXP_WRITE || type == FXP_SETSTAT || type == FXP_FSETSTAT || type == FXP_MKDIR ||
+					  type == FXP_RENAME || type == FXP_SYMLINK);
+	read_path(&reader, text);
+	if (type == FXP_OPEN)
+		return (read_u32(&reader) & ~(uint32_t)OPEN_READ) != 0;
+	return !reader.broken && (strcmp(text, "posix-rename@openssh.com") == 0 || strcmp(text, "hardlink@openssh.com") == 0);
+}
+
+/* The upper layer of an overlay may be a tmpfs. */
+static bool is_in_memory(const struct statfs *system)
+{
+	uint32_t type = (uint32_t)system->f_type;
+
+	return type == TMPFS_MAGIC || type == RAMFS_MAGIC || type == HUGETLBFS_MAGIC || type == OVERLAYFS_SUPER_MAGIC;
+}
+
+bool sftp_writes_to_memory(const unsigned char *packet, size_t size)
+{
+	struct reader reader = { .next = packet, .end = packet + size };
+	enum packet type = read_u8(&reader);
+	struct statfs system;
+	char path[4096];
+
+	read_u32(&reader);
+	if (type == FXP_WRITE || type == FXP_FSETSTAT) {
+		struct handle *handle = read_handle(&reader);
+
+		return handle != NULL && fstatfs(handle->fd, &system) == 0 && is_in_memory(&system);
+	}
+	/* The last path is the one that is written. */
+	for (int left = type == FXP_EXTENDED ? 3 : type == FXP_RENAME || type == FXP_SYMLINK ? 2 : 1; left > 0; left--)
+		read_path(&reader, path);
+	return !reader.broken && (statfs(path, &system) == 0 || statfs(dirname(path), &system) == 0) && is_in_memory(&system);
+}
+
+bool sftp_refuse(const unsigned char *packet, size_t size, int error)
+{
+	struct reader reader = { .next = packet, .end = packet + size };
+	enum packet type = read_u8(&reader);
+	uint32_t id = read_u32(&reader);
+	struct handle *handle = type == FXP_WRITE && error == ERROR_MEMORY ? read_handle(&reader) : NULL;
+	struct stat stat;
+
+	if (handle != NULL) {
+		handle->is_out_of_memory = true;
+		/* Otherwise the container stays at its limit, and the kernel kills its own processes next. */
+		if (sftp_writes_to_memory(packet, size) && fstat(handle->fd, &stat) == 0 && stat.st_size > handle->first_size &&
+		    ftruncate(handle->fd, handle->first_size) < 0)
+			error = errno;
+	}
+	answer_errno(id, error);
 	return true;
 }

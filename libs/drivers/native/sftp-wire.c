@@ -106,6 +106,24 @@ void answer_flush(void)
 	out_used = 0;
 }
 
+size_t answer_take(unsigned char *into)
+{
+	size_t size = out_used;
+
+	if (into != NULL)
+		memcpy(into, out, size);
+	out_used = 0;
+	return size;
+}
+
+void answer_append(const unsigned char *answers, size_t size)
+{
+	if (out_used + size > sizeof(out))
+		answer_flush();
+	memcpy(out + out_used, answers, size);
+	out_used += size;
+}
+
 static void put(size_t at, uint32_t value)
 {
 	for (int shift = 24; shift >= 0; shift -= 8)
@@ -196,6 +214,12 @@ void answer_errno(uint32_t id, int error)
 		answer_status(id, FX_OK, text);
 		return;
 	}
+	if (error == ERROR_MEMORY || error == ERROR_FROZEN) {
+		answer_status(id, FX_FAILURE,
+			      error == ERROR_MEMORY ? "the instance is out of memory (files in a tmpfs count towards limits.memory)" :
+						      "the instance is frozen, so its files in memory cannot be changed");
+		return;
+	}
 	/* In the middle of a client's sentence. */
 	snprintf(text, sizeof(text), "%s", strerror(error));
 	text[0] = (char)tolower((unsigned char)text[0]);
@@ -203,7 +227,7 @@ void answer_errno(uint32_t id, int error)
 		      text);
 }
 
-int sftp_serve(int descriptors)
+int sftp_serve(int descriptors, bool (*answer)(int descriptors, const unsigned char *packet, size_t size))
 {
 	static unsigned char in[2 * PACKET_MAX];
 	size_t used = 0, at = 0;
@@ -225,7 +249,7 @@ int sftp_serve(int descriptors)
 				return 1;
 			if (used - at - 4 < size)
 				break;
-			if (!sftp_answer(descriptors, in + at + 4, size))
+			if (!answer(descriptors, in + at + 4, size))
 				return 1;
 			at += 4 + size;
 		}

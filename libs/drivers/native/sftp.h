@@ -57,6 +57,9 @@ enum status {
 enum { ATTR_SIZE = 1, ATTR_UIDGID = 2, ATTR_PERMISSIONS = 4, ATTR_ACMODTIME = 8 };
 #define ATTR_EXTENDED 0x80000000U
 
+/* Beside the values of errno. */
+enum { ERROR_MEMORY = 4096, ERROR_FROZEN };
+
 /* The bits of a mode that clients may set; others are left out. */
 extern mode_t settable_modes;
 
@@ -94,16 +97,40 @@ void answer_end(void);
 /* Takes back what was begun and not ended. */
 void answer_abandon(void);
 void answer_flush(void);
+/* Removes the answers that are not sent yet, and copies them unless `into` is NULL. Returns their size. */
+size_t answer_take(unsigned char *into);
+void answer_append(const unsigned char *answers, size_t size);
 /* The whole answer that tells a status; `status_of` finds it for an errno. */
 void answer_status(uint32_t id, enum status status, const char *text);
 void answer_errno(uint32_t id, int error);
 
 /*
- * Serves until the end of standard input. `descriptors` is /proc/self/fd: what is opened is looked at before it is used,
+ * Serves until the end of standard input. `descriptors` is /proc: what is opened is looked at before it is used,
  * so that neither a device nor a pipe is ever opened. Returns the exit status.
  */
-int sftp_serve(int descriptors);
+int sftp_serve(int descriptors, bool (*answer)(int descriptors, const unsigned char *packet, size_t size));
 /* One request; false when it was not one of ours at all. */
 bool sftp_answer(int descriptors, const unsigned char *packet, size_t size);
+/* Whether a request can make a file system keep more, and whether that file system lies in memory. */
+bool sftp_writes(const unsigned char *packet, size_t size);
+bool sftp_writes_to_memory(const unsigned char *packet, size_t size);
+/* Answers a request with an error. After ERROR_MEMORY, its file takes no more writes, and gives back the memory that it has taken. */
+bool sftp_refuse(const unsigned char *packet, size_t size, int error);
+/* Child processes get the same handles from now on. Call it before the first request. */
+int sftp_share_handles(void);
+
+/* sftp-writer.c: writes inside a container's cgroups. */
+struct writer_place {
+	/* The open `cgroup.procs` of each group. */
+	int groups[8];
+	size_t group_count;
+	/* The open `cgroup.events` of a group of version 2, or -1. */
+	int events;
+	/* The pidfd of the container's init. */
+	int init;
+};
+int writer_prepare(const struct writer_place *place);
+/* As sftp_answer(). */
+bool writer_answer(int descriptors, const unsigned char *packet, size_t size);
 
 #endif

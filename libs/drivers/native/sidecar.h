@@ -71,6 +71,8 @@ int task_namespaces(pid_t pid);
 void task_join(const struct task *task, int namespaces, uid_t uid, gid_t gid);
 /* Moves a process, or with 0 this one, into a cgroup: "DIR", or "unified:DIR" for version 2. Returns -1 on failure. */
 int cgroup_join(const char *group, pid_t pid);
+/* Opens the `cgroup.procs` through which cgroup_join() does that, or returns -1. */
+int cgroup_open(const char *group);
 /* Continues as a sealed in-memory copy of this program, so that a privileged container cannot write to the file. */
 void become_memory_copy(char **argv);
 
@@ -150,6 +152,14 @@ struct streams {
  * Returns false when the other end of `control` went away first.
  */
 bool pump(const struct streams *streams, int master, int control, int pidfd, pid_t pid);
+
+/*
+ * record.c: starts the process that copies `pipes` into `files`, and returns a socket to it. Returns -1 if the environment has no limits
+ * for a recording.
+ */
+int recorder_start(const char *const files[2], char **cgroups, int pipes[2]);
+/* Waits until the files have all that is in the pipes now. */
+void recorder_flush(int recorder);
 
 /* control.c: lines from the daemon on a socket. */
 struct control {

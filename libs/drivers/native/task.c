@@ -122,11 +122,11 @@ void task_join(const struct task *task, int namespaces, uid_t uid, gid_t gid)
 }
 
 /* The inner groups of version 2 may not hold processes: LXC keeps a leaf for attached ones. */
-int cgroup_join(const char *group, pid_t pid)
+int cgroup_open(const char *group)
 {
 	char path[4096];
 	bool unified = strncmp(group, "unified:", 8) == 0;
-	int fd = -1, written;
+	int fd = -1;
 
 	if (unified) {
 		group += 8;
@@ -139,6 +139,13 @@ int cgroup_join(const char *group, pid_t pid)
 		snprintf(path, sizeof(path), "%s/cgroup.procs", group);
 		fd = open(path, O_WRONLY | O_CLOEXEC);
 	}
+	return fd;
+}
+
+int cgroup_join(const char *group, pid_t pid)
+{
+	int fd = cgroup_open(group), written;
+
 	if (fd < 0)
 		return -1;
 	written = dprintf(fd, "%d", pid);

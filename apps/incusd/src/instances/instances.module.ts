@@ -95,6 +95,7 @@ import { InstanceStateService } from './listing/instance-state.service.js';
 import { InstanceTemplates } from './guest/instance-templates.js';
 import { InstancesController } from './instances.controller.js';
 import { InstancesService } from './listing/instances.service.js';
+import { LogTrimmer } from './logs/log-trimmer.js';
 import { InstanceLogs } from './logs/instance-logs.js';
 import { LogsController } from './logs/logs.controller.js';
 import { InstanceMoves } from './migration/move/instance-moves.service.js';
@@ -253,6 +254,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     NewInstancePlanner,
     NewInstanceWriter,
     InstanceLogs,
+    LogTrimmer,
     InstanceMetadataService,
     InstanceMoves,
     InstanceRelocator,

@@ -12,9 +12,10 @@ export interface ExecRequest {
   readonly terminal: { readonly width: number; readonly height: number } | undefined;
   /**
    * Files that a command without a terminal, and the processes that it leaves running, append their output to. The command then has no
-   * stdin, and the session's streams stay empty. Default: the session's streams.
+   * stdin, and the session's streams stay empty. Default: the session's streams. `room` comes from `makeRoom`, and is missing
+   * only for /dev/null.
    */
-  readonly output?: { readonly stdout: string; readonly stderr: string };
+  readonly output?: { readonly stdout: string; readonly stderr: string; readonly room?: string };
   /**
    * The websocket for the stdout of a command without a terminal. The driver may write binary frames to it directly. The caller still
    * sends it whatever the session's `stdout` delivers, and the end.

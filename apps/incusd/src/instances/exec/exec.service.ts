@@ -1,9 +1,9 @@
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { instanceEnvironment } from '@incus/api/instances/instance-config.js';
 import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
+import { isCut, makeRoom } from '@incus/drivers/instance/recorded-output.js';
 import type { ExecRequest, ExecSession } from '@incus/drivers/instance/sessions.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { WebSocket } from 'ws';
@@ -24,6 +24,7 @@ import { runningImageEnvironment } from '../oci/image-environment.js';
 interface Recording {
   readonly stdout: string;
   readonly stderr: string;
+  readonly room?: string;
   /** For the operation. */
   readonly metadata: Readonly<Record<string, unknown>>;
 }
@@ -100,7 +101,9 @@ export class ExecService {
         const session = await this.open(caller, instance, { ...request, output });
         session.stdin.end();
         for (const stream of [session.stdout, session.stderr]) stream?.resume();
-        this.finish(operation, await session.exited, output.metadata);
+        const status = await session.exited;
+        const isTruncated = output !== DROPPED && ((await isCut(output.stdout)) || (await isCut(output.stderr)));
+        this.finish(operation, status, { ...output.metadata, ...(isTruncated ? { x_output_truncated: true } : {}) });
       },
     });
   }
@@ -119,13 +122,13 @@ export class ExecService {
     if (status === 126) throw new RefusedWork('Command not executable');
   }
 
-  /** The command gets the file descriptors, so its background processes can keep writing to them. */
+  /** The background processes of a command in a container keep writing to its files. */
   private async recording(operation: Operation, instance: InstanceRecord): Promise<Recording> {
     const folder = this.logs.execOutputFolder(instance);
-    await mkdir(folder, { recursive: true, mode: 0o700 });
     const file = (stream: string): string => `exec_${operation.id}.${stream}`;
     const url = (stream: string): string => link(instance.project, 'instances', instance.name, 'logs', 'exec-output', file(stream));
     return {
+      room: await makeRoom(folder),
       stdout: join(folder, file('stdout')),
       stderr: join(folder, file('stderr')),
       metadata: { output: { '1': url('stdout'), '2': url('stderr') } },

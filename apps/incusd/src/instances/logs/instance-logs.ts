@@ -5,6 +5,7 @@ import { invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { removeRecording } from '@incus/drivers/instance/recorded-output.js';
 import { Settings } from '../../config/settings.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { instanceKey } from '../../access/qualified-names.js';
@@ -58,7 +59,7 @@ export class InstanceLogs {
   }
 
   async removeExecOutput(instance: InstanceRecord, name: string): Promise<void> {
-    await rm(await this.execOutputPath(instance, name));
+    await removeRecording(await this.execOutputPath(instance, name));
   }
 
   /** What an instance printed on its console is kept when it stops. */

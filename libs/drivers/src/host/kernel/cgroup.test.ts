@@ -1,5 +1,13 @@
 import { describe, expect, test } from '@jest/globals';
-import { containerGroups, controllerDir, groupsOutsideService, joinableGroups, layoutOf, type CgroupLayout } from './cgroup.js';
+import {
+  chargedGroups,
+  containerGroups,
+  controllerDir,
+  groupsOutsideService,
+  joinableGroups,
+  layoutOf,
+  type CgroupLayout,
+} from './cgroup.js';
 import { parseMountinfo } from '../disks/mount.js';
 
 const HYBRID = parseMountinfo(
@@ -35,6 +43,16 @@ describe('layout', () => {
 });
 
 describe('groups of a container', () => {
+  test('a helper that writes for it joins the groups that count, in both versions', () => {
+    const [hybrid, unified] = [layout(HYBRID, ''), layout(UNIFIED, 'cpu io memory pids')];
+    const own = '3:name=systemd:/lxc.payload.c\n2:memory:/lxc.payload.c\n1:cpu,cpuacct:/lxc.payload.c\n0::/lxc.payload.c/init.scope\n';
+    expect(chargedGroups(hybrid, containerGroups(hybrid, own))).toEqual([
+      '/sys/fs/cgroup/memory/lxc.payload.c',
+      '/sys/fs/cgroup/cpu,cpuacct/lxc.payload.c',
+    ]);
+    expect(chargedGroups(unified, containerGroups(unified, own))).toEqual(['unified:/sys/fs/cgroup/lxc.payload.c']);
+  });
+
   test('hybrid, with systemd inside having moved itself down', () => {
     const found = layout(HYBRID, '');
     const groups = containerGroups(

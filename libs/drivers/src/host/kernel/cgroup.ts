@@ -156,6 +156,15 @@ export function joinableGroups(groups: ContainerGroups): string[] {
   return groups.unified === undefined ? dirs : [...dirs, `unified:${groups.unified}`];
 }
 
+/** As {@link joinableGroups}, only those that count memory, CPU time and disk I/O. So a freezer of version 1 does not stop their members. */
+export function chargedGroups(layout: CgroupLayout, groups: ContainerGroups): string[] {
+  const dirs = ['memory', 'cpu', 'cpuacct', 'blkio', 'io'].flatMap((name) => {
+    const dir = layout.controllers.has(name) ? controllerDir(layout, groups, name) : undefined;
+    return dir === undefined ? [] : [dir === groups.unified ? `unified:${dir}` : dir];
+  });
+  return [...new Set(dirs)];
+}
+
 /** Directories that a group of this name at the root of every tree has or would have. */
 export function rootGroups(layout: CgroupLayout, name: string): string[] {
   const trees = new Set([...layout.legacyMounts.values(), ...(layout.unified === undefined ? [] : [layout.unified])]);

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { constants, readFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { leaveService } from './cgroup.js';
 import { notStarted } from '../programs/missing-program.js';
@@ -29,7 +29,7 @@ export async function startDetached(
   logPath: string,
   { cwd = '/', descriptors = [], env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' } }: DetachedOptions = {},
 ): Promise<DetachedProcess> {
-  const log = await open(logPath, 'w', 0o640);
+  const log = await open(logPath, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_APPEND, 0o640);
   try {
     const [program, ...args] = argv;
     const child = spawn(program, args, { detached: true, stdio: ['ignore', log.fd, log.fd, ...descriptors], env, cwd });

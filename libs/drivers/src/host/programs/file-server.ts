@@ -12,6 +12,8 @@ export type ServedTree = {
   readonly restriction?: 'read-only' | 'no-set-id';
   /** The tree of a running container instead, as this process of it sees it. */
   readonly seenBy?: { readonly pid: number; readonly startTicks: string } | undefined;
+  /** With `seenBy`: the container's cgroups that pay for what is written. */
+  readonly groups?: readonly string[];
 };
 
 export interface FileServer {
@@ -25,10 +27,9 @@ export interface FileServer {
 /** @param sidecar Path of the native helper. */
 export async function startFileServer(sidecar: string, tree: ServedTree): Promise<FileServer> {
   const { pid = 0, startTicks = '0' } = tree.seenBy ?? {};
-  const server = await startControlled(
-    [sidecar, 'files', String(pid), startTicks, tree.path, ...(tree.restriction === undefined ? [] : [tree.restriction])],
-    SESSION,
-  );
+  const { restriction, groups = [] } = tree;
+  const options = restriction !== undefined ? [restriction] : groups.length > 0 ? ['cgroups', ...groups] : [];
+  const server = await startControlled([sidecar, 'files', String(pid), startTicks, tree.path, ...options], SESSION);
   server.stdin.end();
   server.stdout.resume();
   let complaint = '';

@@ -1,6 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import { startControlled, type ControlledProcess, SESSION } from '../../host/programs/process.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
+import { CUT_NOTICE, RECORDED } from '../recorded-output.js';
 import type { ExecRequest, ExecSession } from '../sessions.js';
 import { personalityName } from './lxc-config.js';
 import { SocketHandover } from './socket-handover.js';
@@ -60,7 +61,7 @@ async function start(place: ExecPlace, request: ExecRequest, handover: SocketHan
       ...[String(variables.length), ...Object.keys(carriers)],
       ...request.command,
     ],
-    { ...SESSION, env: carriers },
+    { ...SESSION, env: { ...carriers, ...recordingLimits(output) } },
   );
   await awaitRunning(child, terminal !== undefined);
   handover?.watch(child.control);
@@ -78,6 +79,11 @@ async function start(place: ExecPlace, request: ExecRequest, handover: SocketHan
     abort: () => order('k'),
   };
 }
+
+const recordingLimits = (output: ExecRequest['output']): Record<string, string> =>
+  output?.room === undefined
+    ? {}
+    : { INCUS_RECORD_ROOM: output.room, INCUS_RECORD_BYTES: String(RECORDED.fileBytes), INCUS_RECORD_NOTICE: CUT_NOTICE };
 
 /** The sidecar's first line on the control stream is "p PID" or "e REASON"; without one, what it wrote to stderr. */
 async function awaitRunning(child: ControlledProcess, terminal: boolean): Promise<void> {

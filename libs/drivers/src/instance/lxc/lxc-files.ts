@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream';
+import { type CgroupLayout, chargedGroups } from '../../host/kernel/cgroup.js';
 import { startFileServer } from '../../host/programs/file-server.js';
 import type { Helper, RunningContainer } from './running-container.js';
 
@@ -8,12 +9,13 @@ import type { Helper, RunningContainer } from './running-container.js';
  * @param container Undefined: the instance is stopped, its tree on disk is served.
  */
 export async function serveFiles(
-  sidecarPath: string,
+  { sidecarPath, cgroups }: { readonly sidecarPath: string; readonly cgroups: CgroupLayout },
   container: RunningContainer | undefined,
   rootfsPath: string,
   servers: Set<Helper>,
 ): Promise<Duplex> {
-  const server = await startFileServer(sidecarPath, { path: rootfsPath, seenBy: container?.record.init });
+  const groups = container === undefined ? [] : chargedGroups(cgroups, container.groups);
+  const server = await startFileServer(sidecarPath, { path: rootfsPath, seenBy: container?.record.init, groups });
   const lists = container === undefined ? [servers] : [servers, container.helpers];
   for (const list of lists) list.add(server);
   // The client sees a failure as the end of its stream.

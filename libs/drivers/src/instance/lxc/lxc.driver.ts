@@ -377,7 +377,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     const found = handle === undefined ? undefined : await this.find(spec);
     // If the container has just stopped, its files on disk are served.
     const container = found !== undefined && isRunning(found.record.init) ? found : undefined;
-    return serveFiles(this.paths.sidecarPath, container, spec.rootfsPath, this.fileServers);
+    return serveFiles({ sidecarPath: this.paths.sidecarPath, cgroups: this.host().cgroups }, container, spec.rootfsPath, this.fileServers);
   }
 
   async connectPort(spec: ContainerSpec, target: PortTarget, signal: AbortSignal): Promise<Duplex> {

@@ -1,10 +1,10 @@
-import { createWriteStream, type WriteStream } from 'node:fs';
 import { PassThrough, Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { WebSocket } from 'ws';
 import { Fault } from '@incus/base/fault.js';
 import { integer, struct, text, textMap } from '@incus/api/values/go-json.schema.js';
+import { recordingTo } from '../../recorded-output.js';
 import type { ExecRequest, ExecSession } from '../../sessions.js';
 import { receiveStream, sendStream } from '../../socket-stream.js';
 import type { AgentClient } from './agent-client.js';
@@ -111,9 +111,9 @@ async function pollUntilEnded(agent: AgentClient, path: string): Promise<Outcome
 }
 
 /** The output goes to files of the host, and the session has none. */
-function recorded(session: ExecSession, { stdout, stderr }: NonNullable<ExecRequest['output']>): ExecSession {
+function recorded(session: ExecSession, { stdout, stderr, room }: NonNullable<ExecRequest['output']>): ExecSession {
   session.stdin.end();
-  const append = (path: string): WriteStream => createWriteStream(path, { flags: 'a', mode: 0o600 });
+  const append = (path: string): Writable => recordingTo(path, room);
   const written = [
     pipeline(session.stdout, append(stdout)),
     ...(session.stderr === undefined ? [] : [pipeline(session.stderr, append(stderr))]),

@@ -1,0 +1,62 @@
+import { open, readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Injectable } from '@nestjs/common';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
+
+export const LOG_BYTES_MAX = 4 * 1024 ** 2;
+const KEPT_BYTES = 1024 ** 2;
+const PERIOD_MS = 60_000;
+export const TRIM_NOTICE = '[incus: earlier lines were removed, at the limit for logs of instances]\n';
+
+/** Keeps the end of a log that is too long. It stays the same file, because its writer has it open and appends. */
+async function trim(path: string): Promise<void> {
+  const stats = await ifPresent(stat(path));
+  if (stats?.isFile() !== true || stats.size <= LOG_BYTES_MAX) return;
+  const handle = await open(path, 'a+');
+  try {
+    const { buffer, bytesRead } = await handle.read({ buffer: Buffer.alloc(KEPT_BYTES), position: stats.size - KEPT_BYTES });
+    await handle.truncate();
+    await handle.writeFile(Buffer.concat([Buffer.from(TRIM_NOTICE), buffer.subarray(buffer.indexOf('\n') + 1, bytesRead)]));
+  } finally {
+    await handle.close();
+  }
+}
+
+/** A guest can make LXC, QEMU, their helpers and dnsmasq complain without end. This bounds their logs. */
+@Injectable()
+export class LogTrimmer {
+  private readonly loop = new Loop(
+    () => this.trimAll(),
+    (error) => this.log.error({ err: error }, 'could not trim the logs of instances'),
+  );
+
+  constructor(
+    @Settings private readonly settings: Settings,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    this.loop.every(PERIOD_MS);
+  }
+
+  stop(): Promise<void> {
+    return this.loop.stop();
+  }
+
+  async trimAll(): Promise<void> {
+    const { logs, run } = this.settings.paths;
+    await this.trimIn(logs, /^dnsmasq\..*\.log$/);
+    for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? [])
+      if (entry.isDirectory()) for (const parent of [logs, run]) await this.trimIn(join(parent, entry.name), /\.log$/);
+  }
+
+  private async trimIn(folder: string, pattern: RegExp): Promise<void> {
+    for (const name of (await ifPresent(readdir(folder))) ?? []) {
+      if (!pattern.test(name)) continue;
+      await trim(join(folder, name)).catch((error: unknown) => this.log.error({ err: error, folder, name }, 'could not trim a log'));
+    }
+  }
+}
