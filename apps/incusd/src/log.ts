@@ -1,5 +1,6 @@
 import { pino, type Logger } from 'pino';
 import type { EventLogging } from '@incus/api/server/event.js';
+import { hideUrlSecrets } from '@incus/base/url-secrets.js';
 import { port } from './port.js';
 import type { Settings } from './config/settings.js';
 
@@ -27,7 +28,10 @@ export function createLog(settings: Pick<Settings, 'logFile' | 'verbose' | 'debu
     { level, stream: destination },
     { level: heard, stream: { write: (line: string) => listener(line) } },
   ] as const;
-  const log = pino({ level: heard, base: undefined, timestamp: pino.stdTimeFunctions.isoTime }, pino.multistream([...streams]));
+  const log = pino(
+    { level: heard, base: undefined, timestamp: pino.stdTimeFunctions.isoTime, hooks: { streamWrite: (line) => hideUrlSecrets(line) } },
+    pino.multistream([...streams]),
+  );
   setListener.set(log, (given) => (listener = given));
   return log;
 }

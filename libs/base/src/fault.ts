@@ -1,3 +1,5 @@
+import { hideUrlSecrets } from './url-secrets.js';
+
 /**
  * What can go wrong and is expected to. The kind says what the caller may do about it; only the HTTP edge
  * (`apps/incusd/src/http/fault.filter.ts`) knows status numbers.
@@ -25,7 +27,7 @@ export class Fault extends Error {
   override readonly name = 'Fault';
 
   /**
-   * @param message Shown to clients as is: no host paths, SQL or member addresses beyond what they asked about.
+   * @param message Shown to clients as is, except for the credentials of URLs: no host paths, SQL or member addresses beyond what they asked about.
    * @param detail For our own log only.
    */
   constructor(
@@ -34,7 +36,7 @@ export class Fault extends Error {
     readonly detail: Readonly<Record<string, unknown>> = {},
     options?: ErrorOptions,
   ) {
-    super(message, options);
+    super(hideUrlSecrets(message), options);
   }
 }
 
@@ -58,7 +60,7 @@ const fieldsOf = (error: unknown): Readonly<Partial<Record<'name' | 'message' | 
 export function messageOf(error: unknown): string {
   const { message, code } = fieldsOf(error);
   const end = typeof code === 'string' && typeof message === 'string' ? connectionEndOf(message) : undefined;
-  return end ?? (error instanceof Error ? error.message : String(error));
+  return end ?? hideUrlSecrets(error instanceof Error ? error.message : String(error));
 }
 
 /**

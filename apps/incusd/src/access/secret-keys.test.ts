@@ -14,6 +14,7 @@ const SECRETS: Readonly<Record<string, (secret: string) => Record<string, string
   }),
   '/1.0/network-zones/example.org': (secret) => ({ 'peers.ns.key': secret }),
   '/1.0/network-integrations/link': (secret) => ({ 'ovn.client_key': secret }),
+  '/1.0/profiles/default': (secret) => ({ 'healthcheck.command': `ping -p${secret}`, 'environment.PW': secret }),
   '/1.0/networks/net0': (secret) => ({ ...PEER, 'bgp.peers.a.password': secret }),
 };
 
@@ -63,4 +64,27 @@ test('a caller who may change an object keeps its configuration by writing back 
 test('every server key that is named like a secret is marked as one', () => {
   const keys = [...Object.keys(SERVER_CONFIG_KEYS), ...Object.keys(LOGGING_KEYS).map((key) => `logging.NAME.${key}`)];
   expect(keys.filter((key) => /(password|secret|token|key|webhook\.url)$/.test(key) && !isSecretServerKey(key))).toEqual([]);
+});
+
+test('the secret keys of an instance and its snapshots reach its users, but no viewer', async () => {
+  await slice.addPool('disks');
+  const keys = ['healthcheck.command', 'environment.PW', 'cloud-init.user-data', 'systemd.credential.pw', 'user.user-data'];
+  const config = { ...Object.fromEntries(keys.map((key) => [key, SECRET])), 'user.note': 'shown' };
+  await slice.ok('POST', '/1.0/profiles', { name: 'with', config: { 'environment.OF_PROFILE': SECRET } });
+  const post = { name: 'db', source: { type: 'none' }, config, profiles: ['default', 'with'] };
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', post))).toBe('');
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/db/snapshots', { name: 's' }))).toBe('');
+  const looker = await RoleHolder.withRoles(slice, 'looker', { role: 'viewer', type: 'project', name: 'default' });
+  for (const path of ['?recursion=1', '?recursion=2', '/db', '/db?recursion=1', '/db/snapshots?recursion=1', '/db/snapshots/s']) {
+    const textFor = async (holder: RoleHolder): Promise<string> => JSON.stringify(await holder.ask('GET', `/1.0/instances${path}`));
+    expect(await textFor(looker)).toContain('shown');
+    expect(await textFor(looker)).not.toContain(SECRET);
+    expect(await textFor(viewer)).toContain(SECRET);
+  }
+  expect((await looker.ask('GET', `/1.0/instances?filter=config.environment.PW+eq+${SECRET}`)).metadata).toEqual([]);
+  const etag = async (): Promise<unknown> => (await looker.ask('GET', '/1.0/instances/db')).headers.etag;
+  const before = await etag();
+  await slice.ok('PATCH', '/1.0/instances/db', { config: { 'environment.PW': 'other' } });
+  await slice.ok('PATCH', '/1.0/profiles/with', { config: { 'environment.OF_PROFILE': 'other' } });
+  expect(await etag()).toBe(before);
 });

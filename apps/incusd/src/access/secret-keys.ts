@@ -1,7 +1,11 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isSecretInstanceKey } from '@incus/api/instances/instance-config-keys.js';
+import type { Profile } from '@incus/api/projects/profile.js';
+import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { may } from './authorizer.js';
 import type { Caller } from './caller.js';
-import type { ObjectRef } from './entitlements.js';
+import { type ObjectRef, projectObject } from './entitlements.js';
 
 /**
  * The configuration of an object as a caller sees it. Only callers who may change the object get its secret keys, so that reading
@@ -10,5 +14,34 @@ import type { ObjectRef } from './entitlements.js';
  * @param isSecret From the key registry of the object's type.
  */
 export function visibleConfig(caller: Caller, object: ObjectRef, config: ConfigMap, isSecret: (key: string) => boolean): ConfigMap {
-  return may(caller, 'can_edit', object) ? config : Object.fromEntries(Object.entries(config).filter(([key]) => !isSecret(key)));
+  return may(caller, 'can_edit', object) ? config : without(config, isSecret);
 }
+
+const without = (config: ConfigMap, isSecret: (key: string) => boolean): ConfigMap =>
+  Object.fromEntries(Object.entries(config).filter(([key]) => !isSecret(key)));
+
+/** An instance, a snapshot or a profile for a viewer. */
+const withoutSecretKeys = <T extends { readonly config: ConfigMap }>(object: T): T => ({
+  ...object,
+  config: without(object.config, isSecretInstanceKey),
+});
+
+/** A caller who may read the files of an instance finds its secrets there anyway, and needs them for a copy. */
+export const seesSecretsOf = (caller: Caller, { project, name }: Pick<ObjectRef, 'project' | 'name'>): boolean =>
+  (['can_access_files', 'can_edit'] as const).some((entitlement) => may(caller, entitlement, { type: 'instance', project, name }));
+
+/** A caller who may create instances with a profile finds its secrets in them anyway. */
+export const visibleProfile = (caller: Caller, profile: Profile): Profile =>
+  may(caller, 'can_edit', { type: 'profile', project: profile.project, name: profile.name }) ||
+  may(caller, 'can_create_instances', projectObject(caller.allProjects ? profile.project : caller.project))
+    ? profile
+    : withoutSecretKeys(profile);
+
+export function visibleInstance(caller: Caller, record: InstanceRecord): InstanceRecord {
+  if (seesSecretsOf(caller, record)) return record;
+  const expandedConfig = without(record.expandedConfig, isSecretInstanceKey);
+  return { ...withoutSecretKeys(record), expandedConfig, profileContents: record.profileContents.map(withoutSecretKeys) };
+}
+
+export const visibleSnapshot = (caller: Caller, instance: InstanceRecord, snapshot: InstanceSnapshotRecord): InstanceSnapshotRecord =>
+  seesSecretsOf(caller, instance) ? snapshot : withoutSecretKeys(snapshot);

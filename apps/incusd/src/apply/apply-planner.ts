@@ -5,16 +5,19 @@ import {
   APPLY_KEYS,
   APPLY_KINDS,
   type ApplyChange,
+  type ApplyDifference,
   type ApplyMessage,
   type ApplyName,
   type ApplyObject,
   type ApplyPlan,
   type ApplyPost,
 } from '@incus/api/server/apply.js';
+import { hideUrlSecrets } from '@incus/base/url-secrets.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { markedObjects } from '@incus/db/repositories/projects/applied-objects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
+import { secrecyOf } from '../key-secrecy.js';
 import { StoreOf } from '../store.port.js';
 import { settingsOf } from './core/differences.js';
 import { givenObjects } from './core/given-objects.js';
@@ -100,7 +103,9 @@ export class ApplyPlanner {
   private async change(scene: Scene, wanted: ApplyObject, prefix: string, circle: string | undefined): Promise<ApplyChange | undefined> {
     if (circle !== undefined) throw invalid(circle);
     const [kind, url, mark] = [this.kinds[wanted.kind], objectUrl(wanted), markOf(prefix, wanted)];
-    scene.demand(wanted, kind.hasSecrets ? 'PUT' : 'GET', url);
+    // A comparison would tell a viewer whether a guess is right.
+    const hasSecrets = kind.hasSecrets === true || Object.keys(wanted.config).some((key) => secrecyOf(key) === 'secret');
+    scene.demand(wanted, hasSecrets ? 'PUT' : 'GET', url);
     const found = kind.find(scene, wanted);
     if (found === undefined) {
       scene.demand(wanted, 'POST', collectionUrl(wanted));
@@ -184,5 +189,13 @@ async function carryOut(tasks: readonly Task[], signal: AbortSignal): Promise<{ 
 /** @throws Fault `forbidden` if the caller may not take one of the steps */
 function allowed(scene: Scene, action: ApplyChange['action'], object: ApplyName, outcome: Outcome): ApplyChange {
   for (const step of outcome.steps) scene.demand(object, step.type === 'send' ? step.method : METHODS[step.type], step.url);
-  return { ...nameOf(object), action, differences: [], needs_restart: [], restarts: false, deletes_data: false, undo: [], ...outcome };
+  const differences = (outcome.differences ?? []).map(shown);
+  return { ...nameOf(object), action, needs_restart: [], restarts: false, deletes_data: false, undo: [], ...outcome, differences };
+}
+
+/** Plans end up in the logs of CI systems. */
+function shown({ field, from, to }: ApplyDifference): ApplyDifference {
+  const isSecret = field.startsWith('config.') && secrecyOf(field.slice('config.'.length)) === 'secret';
+  const text = (value: string): string => (isSecret && value !== '' ? '(hidden)' : hideUrlSecrets(value));
+  return { field, from: text(from), to: text(to) };
 }

@@ -1,4 +1,5 @@
 import type { Event, EventLifecycle, EventType } from '@incus/api/server/event.js';
+import { hideUrlSecretsIn } from '@incus/base/url-secrets.js';
 import { pathEscape } from '@incus/api/values/go-url.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { AnnouncedEvent, Commit, CommittedEvent } from '@incus/db/store/store.js';
@@ -183,7 +184,7 @@ export function lifecycleEvent(
   const lifecycle: EventLifecycle = {
     action,
     source,
-    ...(context === undefined || Object.keys(context).length === 0 ? {} : { context: sorted(context) }),
+    ...(context === undefined || Object.keys(context).length === 0 ? {} : { context: hideUrlSecretsIn(sorted(context)) }),
     ...(caller === undefined ? {} : { requestor: caller.requestor }),
     // 6.0 names its object in events about instances themselves, and nowhere else.
     ...(isInstance ? { name: name ?? path[1], project } : {}),

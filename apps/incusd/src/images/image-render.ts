@@ -1,7 +1,7 @@
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { Image } from '@incus/api/images/image.js';
-import type { ImageOrigin, ImageRecord } from '@incus/db/repositories/images/images.repository.js';
+import type { ImageRecord } from '@incus/db/repositories/images/images.repository.js';
 import { withoutCredentials } from '@incus/api/images/image-updates.js';
 
 /** An image as the contract shows it. */
@@ -17,7 +17,9 @@ export const renderImage = (record: ImageRecord): Image => ({
   filename: record.filename,
   fingerprint: record.fingerprint,
   size: record.sizeBytes,
-  ...(record.origin === undefined ? {} : { update_source: { ...record.origin, server: shownServer(record.origin), image_type: '' } }),
+  ...(record.origin === undefined
+    ? {}
+    : { update_source: { ...record.origin, server: withoutCredentials(record.origin.server), image_type: '' } }),
   type: record.type,
   created_at: wireTime(record.createdAt),
   last_used_at: wireTime(record.lastUsedAt),
@@ -25,8 +27,6 @@ export const renderImage = (record: ImageRecord): Image => ({
   project: record.project,
   locations: [...record.locations],
 });
-
-const shownServer = ({ protocol, server }: ImageOrigin): string => (protocol === 'oci' ? withoutCredentials(server) : server);
 
 /** What the ETag of an image covers, in the contract's order. */
 export const imageEtag = (image: Pick<Image, 'public' | 'auto_update' | 'properties'>): unknown => [

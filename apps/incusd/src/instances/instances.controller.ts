@@ -9,6 +9,7 @@ import {
 } from '@incus/api/instances/instance.js';
 import { InstancePostSchema, InstanceRebuildPostSchema, InstancesPutSchema } from '@incus/api/instances/instance.schema.js';
 import { type Caller, link } from '../access/caller.js';
+import { visibleInstance } from '../access/secret-keys.js';
 import { filtered, listReply } from '../http/list.js';
 import { accepted, type Reply, sync, syncText } from '../http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
@@ -48,7 +49,7 @@ export class InstancesController {
   @Get(':name')
   async get(@CallerOf caller: Caller, @PathName('name') name: string, @ListQueryOf query: ListQuery): Promise<Reply> {
     const record = await this.instances.record(caller, name);
-    return sync(await this.instances.shown(record, query.recursion > 0), etagOf(record));
+    return sync(await this.instances.shown(caller, record, query.recursion > 0), etagOf(visibleInstance(caller, record)));
   }
 
   @Post(':name')

@@ -5,7 +5,7 @@ import {
   INSTANCE_CONFIG_KEYS,
   type InstanceConfigKey,
   instanceConfigKey,
-  PROCESS_LIMITS,
+  PROCESS_LIMIT_RULES,
 } from '@incus/api/instances/instance-config-keys.js';
 import { INSTANCE_CONFIG_TEXTS, INSTANCE_PATTERN_TEXTS, PROCESS_LIMIT_TEXTS } from '@incus/api/instances/instance-config-texts.js';
 import { type KeyTexts, typeAccepted } from '@incus/api/values/key-text.js';
@@ -20,17 +20,19 @@ import type { StorageDriverDefinition } from '@incus/drivers/storage/driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { MEMBER_CONFIG_CHECKS, MEMBER_CONFIG_TEXTS } from '../cluster/members/member-config.js';
 import { isSupportedKey } from '../instances/admission/config-checks.js';
-import { ZONE_CHECKS, ZONE_PEER_CHECKS, ZONE_TEXTS } from '../networks/zones/zone-checks.js';
+import { ZONE_RULES, ZONE_TEXTS } from '../networks/zones/zone-checks.js';
 import { PROJECT_CONFIG_CHECKS } from '../projects/project-config.js';
 import { PROJECT_TEXTS } from '../projects/project-texts.js';
 import { isLiveKey } from '@incus/api/instances/live-keys.js';
 import { BACKUP_TEXTS, BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
+import { freeForm, type KeyRule } from '@incus/api/values/key-rules.js';
 
-type Checks = Readonly<Record<string, Check>>;
+/** Only administrators set the keys that have a bare check: those of the server, the cluster and projects. */
+type Checks = Readonly<Record<string, Check & Partial<Pick<KeyRule, 'guard' | 'secrecy'>>>>;
 type Facts = Partial<MetadataConfigKey>;
 
 const USER_KEYS: KeyTexts = { 'user.*': ['Free-form user data. Lists can be filtered by it.'] };
-const USER_CHECKS: Checks = { 'user.*': anything };
+const USER_CHECKS: Checks = { 'user.*': freeForm(anything) };
 
 /**
  * Describes every configuration key that works, from the tables that judge values and the texts beside them.
@@ -71,9 +73,19 @@ function described(checks: Checks, texts: KeyTexts, more: (name: string) => Fact
       if (text === undefined) return [];
       const [about, initially] = text;
       const initial = initially === undefined ? {} : { defaultdesc: initially };
-      return [[name, inOrder({ type: typeAccepted(check), ...initial, ...more(name), shortdesc: about, longdesc: '' })] as const];
+      return [
+        [
+          name,
+          inOrder({ type: typeAccepted(check), ...initial, ...declared(check), ...more(name), shortdesc: about, longdesc: '' }),
+        ] as const,
+      ];
     });
 }
+
+const declared = ({ guard, secrecy = 'plain' }: Checks[string]): Facts => ({
+  ...(guard === undefined || guard.judged === 'administrators' ? {} : { x_restricted: [...guard.by] }),
+  ...(secrecy === 'plain' ? {} : { x_secrecy: secrecy }),
+});
 
 /** All its values are text. */
 function clusterGroup(): Described {
@@ -103,9 +115,14 @@ function server(): Described {
     ([name, about]) => [name, about === undefined ? undefined : ([about] as const)] as const,
   );
   const facts = new Map(
-    definitions.map(([name, { scope, type, default: initial }]) => [
+    definitions.map(([name, { scope, type, default: initial, sensitive }]): [string, Facts] => [
       name,
-      { scope, type: type === 'int' ? 'integer' : type, ...(initial === '' ? {} : { defaultdesc: `\`${initial}\`` }) },
+      {
+        scope,
+        type: type === 'int' ? 'integer' : type,
+        ...(sensitive ? { x_secrecy: 'secret' } : {}),
+        ...(initial === '' ? {} : { defaultdesc: `\`${initial}\`` }),
+      },
     ]),
   );
   const checks = Object.fromEntries(definitions.map(([name, { check }]) => [name, check]));
@@ -142,10 +159,15 @@ function instance(): Described {
 }
 
 const kernelLimits = (): Described =>
-  described(Object.fromEntries(PROCESS_LIMITS.map((name) => [`limits.kernel.${name}`, anything])), PROCESS_LIMIT_TEXTS, () => ({
-    condition: 'container',
-    liveupdate: 'no',
-  }));
+  described(
+    Object.fromEntries(Object.entries(PROCESS_LIMIT_RULES).map(([name, rule]) => [`limits.kernel.${name}`, rule])),
+    PROCESS_LIMIT_TEXTS,
+    () => ({
+      condition: 'container',
+      liveupdate: 'no',
+      type: 'string',
+    }),
+  );
 
 /** As the contract calls them. */
 const DEVICE_NAMES: Readonly<Partial<Record<DeviceKind, string>>> = {
@@ -192,8 +214,7 @@ function networks(): MetadataConfig {
 }
 
 function zone(): Described {
-  const peers = Object.fromEntries(Object.entries(ZONE_PEER_CHECKS).map(([name, check]) => [`peers.NAME.${name}`, check]));
-  return described({ ...ZONE_CHECKS, ...peers, ...USER_CHECKS }, { ...ZONE_TEXTS, ...USER_KEYS });
+  return described({ ...ZONE_RULES, ...USER_CHECKS }, { ...ZONE_TEXTS, ...USER_KEYS });
 }
 
 const PROJECT_GROUPS = new Set(['features', 'limits', 'restricted']);

@@ -12,12 +12,13 @@ import type { NetworkType } from '@incus/drivers/network/network-type.js';
 import { registerNetworkType } from '@incus/drivers/network/registry.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
 import { configurationMetadata } from '../metadata/config-metadata.js';
+import { admin, type KeyRules } from '@incus/api/values/key-rules.js';
 
 // Follows docs/internals/checklists/network-type.md: a driver, a description of the type, and one call of the registry.
 
 type Config = NetworkSpec['config'];
 
-const CHECKS: Readonly<Record<string, is.Check>> = { 'mesh.port': is.optional(is.inRange(1, 65535)), 'mesh.endpoint': is.anything };
+const CHECKS: KeyRules = { 'mesh.port': admin(is.optional(is.inRange(1, 65535))), 'mesh.endpoint': admin(is.anything) };
 
 /** Stands in for the host: the configuration of each running network, by its name. */
 const running = new Map<string, Config>();

@@ -1,5 +1,6 @@
 import type { WebSocket } from 'ws';
 import { Fault, publicMessageOn } from '@incus/base/fault.js';
+import { hideUrlSecretsIn } from '@incus/base/url-secrets.js';
 import { isFinalStatus, StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
@@ -236,7 +237,7 @@ export class Operation {
       status: this.statusName,
       status_code: this.status,
       resources: sortedByKey(Object.fromEntries(Object.entries(spec.resources ?? {}).map(([kind, urls]) => [kind, [...urls]]))),
-      metadata: sortedByKey(this.metadataNow),
+      metadata: hideUrlSecretsIn(sortedByKey(this.metadataNow)),
       may_cancel: this.mayCancel,
       err: this.error === undefined ? '' : publicMessageOn(this.location === ALONE ? undefined : this.location, this.error),
       location: this.location,

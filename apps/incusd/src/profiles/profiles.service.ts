@@ -19,6 +19,7 @@ import type { View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { listed, sees } from '../access/rights.js';
 import { demandReferences } from '../access/referenced-objects.js';
+import { visibleProfile } from '../access/secret-keys.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { ConfigChecks } from '../instances/admission/config-checks.js';
 import { StoreOf } from '../store.port.js';
@@ -43,11 +44,11 @@ export class ProfilesService {
       const isSeen = listed(view, caller, 'profiles');
       return listProfiles(view, caller.allProjects ? undefined : home(view, caller)).filter(({ project, name }) => isSeen(project, name));
     });
-    return profiles.map((profile) => render(caller, profile));
+    return profiles.map((profile) => visibleProfile(caller, render(caller, profile)));
   }
 
   async get(caller: Caller, name: string): Promise<Profile> {
-    return this.store.read((view) => render(caller, found(view, caller, name, 'Fetch profile: Profile not found')));
+    return this.store.read((view) => visibleProfile(caller, render(caller, found(view, caller, name, 'Fetch profile: Profile not found'))));
   }
 
   /** @returns The project it is in: the caller's, or the default one that the caller's uses. */

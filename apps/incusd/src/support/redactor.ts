@@ -1,4 +1,5 @@
 import { CUT, TEXT_LENGTH_MAX } from '@incus/base/secret-remover.js';
+import { hideUrlSecrets } from '@incus/base/url-secrets.js';
 import { TOKEN_PREFIX } from '../identity/tokens/token-holders.js';
 import { type KnownSecrets, REDACTED } from './known-secrets.js';
 import { mayHoldSecret } from './secret-keys.js';
@@ -8,8 +9,7 @@ const NAMES = String.raw`passw|passphrase|secret|token|credential|cookie|authori
 /** The first group of each pattern is kept. Repetitions that can fail are bounded, so that no text makes a pattern slow. */
 const PATTERNS: readonly RegExp[] = [
   /()-----BEGIN [A-Z ]{0,30}PRIVATE KEY-----[\s\S]*?(?:-----END [A-Z ]{0,30}PRIVATE KEY-----|$)/g,
-  // User and password of a URL, and the values in its query.
-  /(:\/\/)[^\s"]{1,512}(?=@)/g,
+  // The values in the query of a path.
   /([?&](?!project=|target=|recursion=)[\w.-]{1,64}=)[^\s&"]+/g,
   // The rest of the line after "password=", "Authorization:" or "--token".
   new RegExp(String.raw`((?:${NAMES})[\w.-]{0,64}\\?["']? {0,4}[=:] {0,4}).+`, 'gi'),
@@ -31,7 +31,10 @@ export class Redactor {
   constructor(private readonly known: KnownSecrets) {}
 
   text(text: string): string {
-    return PATTERNS.reduce((result, pattern) => result.replace(pattern, `$1${REDACTED}`), this.known.removeFrom(text));
+    return PATTERNS.reduce(
+      (result, pattern) => result.replace(pattern, `$1${REDACTED}`),
+      hideUrlSecrets(this.known.removeFrom(text), REDACTED),
+    );
   }
 
   json(value: unknown, indent?: number): string {

@@ -1,11 +1,12 @@
 import { isSecretServerKey } from '@incus/api/server/server-config-keys.js';
+import { secrecyOf } from '../key-secrecy.js';
 
 const CREDENTIAL = /passw|passphrase|secret|token|credential|cookie|^authorization$|(?:^|[._-]|api|private)keys?$/i;
 
-/** Users put what they like into these. */
-const FREE_FORM = /^(?:environment|env|headers|body)$|^(?:environment|cloud-init|user|raw|systemd|smbios11|oci)\.|scriptlet$/;
+/** Fields of log lines and records, and the server's scriptlets. Configuration keys declare it themselves. */
+const FREE_FORM = /^(?:environment|env|headers|body)$|scriptlet$/;
 
 /** The value is a password, a token or a key. @param key A configuration key, or the name of a field in a log line. */
 export const isCredentialKey = (key: string): boolean => CREDENTIAL.test(key) || isSecretServerKey(key);
 
-export const mayHoldSecret = (key: string): boolean => FREE_FORM.test(key) || isCredentialKey(key);
+export const mayHoldSecret = (key: string): boolean => secrecyOf(key) !== 'plain' || FREE_FORM.test(key) || isCredentialKey(key);

@@ -4,7 +4,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { DISK_BURST_RULES, diskRatesError } from './disk-limits.js';
 import { BUCKET_RULES, QUEUE_RULES } from './nic-queues.js';
 import { octalMode } from '../values/file-mode.js';
-import { parseInteger, quote } from '../values/go-text.js';
+import { isFalse, listItems, parseInteger, quote } from '../values/go-text.js';
 import type { InstanceTypeName } from '../instances/instance.js';
 import { proxyAddressError } from './proxy-device.js';
 import { parseBitSize } from '../values/units.js';
@@ -33,9 +33,12 @@ import {
   optional,
   required,
 } from '../values/value-checks.js';
+import { byOwnRule, type Guard, guarded, type KeyRule, type KeyRules, onChange, safe } from '../values/key-rules.js';
+import { isHarmlessMountOption } from '../values/volume-guards.js';
 
-/** Checks by option; an option without one is unknown. The check sees the empty text when the option is not set. */
-export type DeviceRules = Readonly<Record<string, Check>>;
+/** Checks by option; an option without one is unknown. The check sees the empty text when the option is not set.
+ * Where the type of a device needs `restricted.devices.TYPE`, its options need nothing more. */
+export type DeviceRules = KeyRules;
 
 const deviceId: Check = (value) => (/^[0-9a-f]{4}$/.test(value) ? undefined : 'Invalid value, must be four lower case hex characters');
 
@@ -60,83 +63,93 @@ const propagation: Check = (value) =>
 const isWwn: Check = (value) =>
   /^0x0*[0-9a-fA-F]{1,16}$/.test(value) ? undefined : `Invalid value for a WWN ${quote(value)}: expected 0x and up to 16 hex digits`;
 
+/** LXC has options of its own, such as `idmap=PATH`. */
+const MOUNT_OPTIONS: Guard = onChange(['restricted.devices.disk'], (value) => listItems(value).every(isHarmlessMountOption));
+
 export const DISK_RULES: DeviceRules = {
-  attached: optional(isBool),
-  'boot.priority': optional(isUint32),
-  'ceph.cluster_name': oneLine,
-  'ceph.user_name': oneLine,
-  dependent: optional(isBool),
-  'initial.copy': optional(isBool),
-  'io.bus': optional(oneOf('nvme', 'virtio-blk', 'virtio-scsi', 'auto', '9p', 'virtiofs', 'usb')),
-  'io.cache': optional(oneOf('none', 'metadata', 'writeback', 'unsafe')),
-  'io.threads': optional(isUint8),
-  'limits.max': diskRatesError,
-  'limits.read': diskRatesError,
-  'limits.write': diskRatesError,
+  attached: safe(optional(isBool)),
+  'boot.priority': safe(optional(isUint32)),
+  'ceph.cluster_name': safe(oneLine),
+  'ceph.user_name': safe(oneLine),
+  dependent: safe(optional(isBool)),
+  'initial.copy': safe(optional(isBool)),
+  'io.bus': safe(optional(oneOf('nvme', 'virtio-blk', 'virtio-scsi', 'auto', '9p', 'virtiofs', 'usb'))),
+  'io.cache': safe(optional(oneOf('none', 'metadata', 'writeback', 'unsafe'))),
+  'io.threads': safe(optional(isUint8)),
+  'limits.max': safe(diskRatesError),
+  'limits.read': safe(diskRatesError),
+  'limits.write': safe(diskRatesError),
   ...DISK_BURST_RULES,
-  optional: optional(isBool),
-  path: pathInside,
-  pool: oneLine,
-  propagation,
-  'raw.mount.options': oneLine,
-  readonly: optional(isBool),
-  recursive: optional(isBool),
-  required: optional(isBool),
-  shift: optional(isBool),
-  size: optional(isSize),
-  'size.state': optional(isSize),
-  source: oneLine,
-  wwn: optional(isWwn),
+  optional: safe(optional(isBool)),
+  path: safe(pathInside),
+  pool: guarded(byOwnRule('restricted.storage-pools.access'), oneLine),
+  propagation: safe(propagation),
+  'raw.mount.options': guarded(MOUNT_OPTIONS, oneLine, 'free-form'),
+  readonly: safe(optional(isBool)),
+  recursive: safe(optional(isBool)),
+  required: safe(optional(isBool)),
+  shift: safe(optional(isBool)),
+  size: safe(optional(isSize)),
+  'size.state': safe(optional(isSize)),
+  source: guarded(byOwnRule('restricted.devices.disk', 'restricted.devices.disk.paths'), oneLine),
+  wwn: safe(optional(isWwn)),
 };
+
+/** A project that may use unmanaged NICs can reach the host's network anyway. */
+const ANY_NIC = 'restricted.devices.nic';
+const HOST_NAME: Guard = { ...onChange([ANY_NIC]), reason: `Naming the interface on the host ("host_name") needs ${ANY_NIC}=allow` };
+/** A tag leads into a different network on the same bridge, except that of a nested NIC of OVN. */
+const VLAN: Guard = onChange([ANY_NIC], (value, nic) => value === 'none' || Boolean(nic['nested']));
+export const HOST_ROUTES: Guard = byOwnRule('restricted.networks.subnets', ANY_NIC);
 
 /** The checks of NIC options. Each kind of NIC has some of these options. */
 const NIC_CHECKS = {
-  acceleration: oneOf('none', 'sriov', 'vdpa'),
-  'boot.priority': isUint32,
-  gvrp: isBool,
-  host_name: oneLine,
-  hwaddr: isMac,
-  'io.bus': oneOf('virtio', 'usb'),
-  'ipv4.address': isIpv4,
-  'ipv4.address.external': isIpv4,
-  'ipv4.gateway': gateway,
-  'ipv4.host_address': isIpv4,
-  'ipv4.host_table': isUint32,
-  'ipv4.neighbor_probe': isBool,
-  'ipv4.routes': listOf(isIpv4Network),
-  'ipv4.routes.external': listOf(isIpv4Network),
-  'ipv6.address': isIpv6,
-  'ipv6.address.external': isIpv6,
-  'ipv6.gateway': gateway,
-  'ipv6.host_address': isIpv6,
-  'ipv6.host_table': isUint32,
-  'ipv6.neighbor_probe': isBool,
-  'ipv6.routes': listOf(isIpv6Network),
-  'ipv6.routes.external': listOf(isIpv6Network),
-  'limits.egress': oneLine,
-  'limits.ingress': oneLine,
-  'limits.max': oneLine,
-  'limits.priority': isUint32,
-  mode: oneOf('bridge', 'vepa', 'passthru', 'private'),
-  mtu: isMtu,
-  name: isInterfaceName,
-  nested: oneLine,
-  network: oneLine,
-  parent: oneLine,
-  'queue.tx.length': isUint32,
-  'security.acls': oneLine,
-  'security.acls.default.egress.action': oneOf('allow', 'allow-stateless', 'drop', 'reject'),
-  'security.acls.default.egress.logged': isBool,
-  'security.acls.default.ingress.action': oneOf('allow', 'allow-stateless', 'drop', 'reject'),
-  'security.acls.default.ingress.logged': isBool,
-  'security.ipv4_filtering': oneLine,
-  'security.ipv6_filtering': oneLine,
-  'security.mac_filtering': oneLine,
-  'security.port_isolation': isBool,
-  'security.promiscuous': isBool,
-  vlan: isVlan,
-  vrf: oneLine,
-} satisfies Record<string, Check>;
+  acceleration: safe(oneOf('none', 'sriov', 'vdpa')),
+  'boot.priority': safe(isUint32),
+  gvrp: safe(isBool),
+  host_name: guarded(HOST_NAME, oneLine),
+  hwaddr: safe(isMac),
+  'io.bus': safe(oneOf('virtio', 'usb')),
+  'ipv4.address': safe(isIpv4),
+  'ipv4.address.external': safe(isIpv4),
+  'ipv4.gateway': safe(gateway),
+  'ipv4.host_address': safe(isIpv4),
+  'ipv4.host_table': safe(isUint32),
+  'ipv4.neighbor_probe': safe(isBool),
+  'ipv4.routes': guarded(HOST_ROUTES, listOf(isIpv4Network)),
+  'ipv4.routes.external': guarded(HOST_ROUTES, listOf(isIpv4Network)),
+  'ipv6.address': safe(isIpv6),
+  'ipv6.address.external': safe(isIpv6),
+  'ipv6.gateway': safe(gateway),
+  'ipv6.host_address': safe(isIpv6),
+  'ipv6.host_table': safe(isUint32),
+  'ipv6.neighbor_probe': safe(isBool),
+  'ipv6.routes': guarded(HOST_ROUTES, listOf(isIpv6Network)),
+  'ipv6.routes.external': guarded(HOST_ROUTES, listOf(isIpv6Network)),
+  'limits.egress': safe(oneLine),
+  'limits.ingress': safe(oneLine),
+  'limits.max': safe(oneLine),
+  'limits.priority': safe(isUint32),
+  mode: safe(oneOf('bridge', 'vepa', 'passthru', 'private')),
+  mtu: safe(isMtu),
+  name: safe(isInterfaceName),
+  nested: safe(oneLine),
+  network: guarded(byOwnRule('restricted.networks.access'), oneLine),
+  parent: guarded(byOwnRule(ANY_NIC), oneLine),
+  'queue.tx.length': safe(isUint32),
+  'security.acls': safe(oneLine),
+  'security.acls.default.egress.action': safe(oneOf('allow', 'allow-stateless', 'drop', 'reject')),
+  'security.acls.default.egress.logged': safe(isBool),
+  'security.acls.default.ingress.action': safe(oneOf('allow', 'allow-stateless', 'drop', 'reject')),
+  'security.acls.default.ingress.logged': safe(isBool),
+  'security.ipv4_filtering': safe(oneLine),
+  'security.ipv6_filtering': safe(oneLine),
+  'security.mac_filtering': safe(oneLine),
+  'security.port_isolation': safe(isBool),
+  'security.promiscuous': safe(isBool),
+  vlan: guarded(VLAN, isVlan),
+  vrf: safe(oneLine),
+} satisfies KeyRules;
 
 export type NicKind = `nic-${'bridged' | 'p2p' | 'macvlan' | 'physical' | 'ipvlan' | 'routed' | 'sriov' | 'ovn'}`;
 
@@ -242,10 +255,10 @@ const withPrefix =
 
 /** Addresses with a prefix length, and gateways, are set inside an application container. */
 const ADDRESSING: DeviceRules = {
-  'ipv4.address': optional(addressOrNone(withPrefix(isIpv4))),
-  'ipv4.gateway': optional(addressOrNone(isIpv4)),
-  'ipv6.address': optional(addressOrNone(withPrefix(isIpv6))),
-  'ipv6.gateway': optional(addressOrNone(isIpv6)),
+  'ipv4.address': safe(optional(addressOrNone(withPrefix(isIpv4)))),
+  'ipv4.gateway': safe(optional(addressOrNone(isIpv4))),
+  'ipv6.address': safe(optional(addressOrNone(withPrefix(isIpv6)))),
+  'ipv6.gateway': safe(optional(addressOrNone(isIpv6))),
 };
 
 /** Comma list of VLANs and ranges; empty items are passed over. */
@@ -273,59 +286,66 @@ const NIC_OVERRIDES: Readonly<Partial<Record<NicKind, DeviceRules>>> = {
   'nic-bridged': {
     ...ADDRESSING,
     ...QUEUE_RULES,
-    vlan: optional((value) => (value === 'none' ? undefined : isVlan(value))),
-    'vlan.tagged': vlanList,
+    vlan: guarded(
+      VLAN,
+      optional((value) => (value === 'none' ? undefined : isVlan(value))),
+    ),
+    'vlan.tagged': guarded(VLAN, vlanList),
   },
   'nic-ipvlan': {
-    'ipv4.address': optional(listOf(withPrefix(isIpv4))),
-    'ipv4.gateway': optional((value) => gateway(value) && isIpv4(value)),
-    'ipv6.address': optional(listOf(withPrefix(isIpv6))),
-    'ipv6.gateway': optional((value) => gateway(value) && isIpv6(value)),
-    mode: optional((value) => (value === 'l3s' || value === 'l2' ? undefined : 'Must be one of: l3s, l2')),
+    'ipv4.address': safe(optional(listOf(withPrefix(isIpv4)))),
+    'ipv4.gateway': safe(optional((value) => gateway(value) && isIpv4(value))),
+    'ipv6.address': safe(optional(listOf(withPrefix(isIpv6)))),
+    'ipv6.gateway': safe(optional((value) => gateway(value) && isIpv6(value))),
+    mode: safe(optional((value) => (value === 'l3s' || value === 'l2' ? undefined : 'Must be one of: l3s, l2'))),
   },
   'nic-routed': {
     ...QUEUE_RULES,
-    'ipv4.address': optional(listOf(isIpv4)),
-    'ipv4.host_tables': optional(listOf(isUint32)),
-    'ipv6.address': optional(listOf(isIpv6)),
-    'ipv6.host_tables': optional(listOf(isUint32)),
+    'ipv4.address': safe(optional(listOf(isIpv4))),
+    'ipv4.host_tables': safe(optional(listOf(isUint32))),
+    'ipv6.address': safe(optional(listOf(isIpv6))),
+    'ipv6.host_tables': safe(optional(listOf(isUint32))),
   },
   'nic-sriov': {
-    pci: optional(pciAddress),
-    productid: optional(deviceId),
-    'security.trusted': optional(isBool),
-    vendorid: optional(deviceId),
+    pci: safe(optional(pciAddress)),
+    productid: safe(optional(deviceId)),
+    'security.trusted': guarded(onChange([ANY_NIC], isFalse), optional(isBool)),
+    vendorid: safe(optional(deviceId)),
   },
   'nic-ovn': {
     ...ADDRESSING,
     ...BUCKET_RULES,
-    'limits.egress': optional(ovnRate),
-    'limits.ingress': optional(ovnRate),
-    'limits.max': optional(ovnRate),
-    'limits.priority': optional(inRange(0, 32767)),
-    'security.ipv4_filtering': optional(isBool),
-    'security.ipv6_filtering': optional(isBool),
-    'security.mac_filtering': optional(isBool),
+    'limits.egress': safe(optional(ovnRate)),
+    'limits.ingress': safe(optional(ovnRate)),
+    'limits.max': safe(optional(ovnRate)),
+    'limits.priority': safe(optional(inRange(0, 32767))),
+    'security.ipv4_filtering': safe(optional(isBool)),
+    'security.ipv6_filtering': safe(optional(isBool)),
+    'security.mac_filtering': safe(optional(isBool)),
   },
 };
 
 export const GPU_RULES: DeviceRules = {
-  id: oneLine,
-  pci: optional(pciAddress),
-  productid: optional(deviceId),
-  vendorid: optional(deviceId),
+  id: safe(oneLine),
+  pci: safe(optional(pciAddress)),
+  productid: safe(optional(deviceId)),
+  vendorid: safe(optional(deviceId)),
 };
-const OWNER_RULES: DeviceRules = { gid: optional(unixId), mode: optional(octalMode), uid: optional(unixId) };
-const MATCH_RULES: DeviceRules = { productid: optional(deviceId), required: optional(isBool), vendorid: optional(deviceId) };
+const OWNER_RULES: DeviceRules = { gid: safe(optional(unixId)), mode: safe(optional(octalMode)), uid: safe(optional(unixId)) };
+const MATCH_RULES: DeviceRules = {
+  productid: safe(optional(deviceId)),
+  required: safe(optional(isBool)),
+  vendorid: safe(optional(deviceId)),
+};
 export const UNIX_RULES: DeviceRules = {
   ...OWNER_RULES,
-  major: optional(unixDeviceNumber),
-  minor: optional(unixDeviceNumber),
-  path: pathInside,
-  required: optional(isBool),
-  source: oneLine,
+  major: safe(optional(unixDeviceNumber)),
+  minor: safe(optional(unixDeviceNumber)),
+  path: safe(pathInside),
+  required: safe(optional(isBool)),
+  source: safe(oneLine),
 };
-export const UNIX_BLOCK_RULES: DeviceRules = { ...UNIX_RULES, 'limits.read': diskRatesError, 'limits.write': diskRatesError };
+export const UNIX_BLOCK_RULES: DeviceRules = { ...UNIX_RULES, 'limits.read': safe(diskRatesError), 'limits.write': safe(diskRatesError) };
 
 const proxyBind: Check = (value) =>
   ['host', 'instance', 'guest', 'container'].includes(value) ? undefined : 'Invalid binding side given. Must be "host" or "instance"';
@@ -336,70 +356,74 @@ const infinibandMac: Check = (value) =>
     : 'Invalid value, must be either 8 or 20 bytes of hex separated by colons';
 
 export const INFINIBAND_RULES: DeviceRules = {
-  hwaddr: optional(infinibandMac),
-  mtu: optional(isMtu),
-  name: optional(isInterfaceName),
-  parent: required(oneLine),
+  hwaddr: safe(optional(infinibandMac)),
+  mtu: safe(optional(isMtu)),
+  name: safe(optional(isInterfaceName)),
+  parent: safe(required(oneLine)),
 };
 
 const guid: Check = (value) =>
   /^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){7}$/.test(value) ? undefined : 'Invalid value, must be 8 bytes of hex separated by colons';
 
-export const INFINIBAND_SRIOV_RULES: DeviceRules = { ...INFINIBAND_RULES, node_guid: optional(guid), port_guid: optional(guid) };
+export const INFINIBAND_SRIOV_RULES: DeviceRules = {
+  ...INFINIBAND_RULES,
+  node_guid: safe(optional(guid)),
+  port_guid: safe(optional(guid)),
+};
 
 export const PROXY_RULES: DeviceRules = {
-  bind: optional(proxyBind),
-  connect: proxyAddressError,
-  gid: optional(unixId),
-  listen: proxyAddressError,
-  mode: optional(octalMode),
-  nat: optional(isBool),
-  'connect.nic': optional(isBool),
-  proxy_protocol: optional(isBool),
-  'security.gid': optional(unixId),
-  'security.uid': optional(unixId),
-  uid: optional(unixId),
+  bind: safe(optional(proxyBind)),
+  connect: safe(proxyAddressError),
+  gid: safe(optional(unixId)),
+  listen: safe(proxyAddressError),
+  mode: safe(optional(octalMode)),
+  nat: safe(optional(isBool)),
+  'connect.nic': safe(optional(isBool)),
+  proxy_protocol: safe(optional(isBool)),
+  'security.gid': safe(optional(unixId)),
+  'security.uid': safe(optional(unixId)),
+  uid: safe(optional(unixId)),
 };
 
 const migUuid: Check = (value) => isUuid(value.replace(/^MIG-/, ''));
 
-export const GPU_MDEV_RULES: DeviceRules = { ...GPU_RULES, mdev: required(oneLine) };
+export const GPU_MDEV_RULES: DeviceRules = { ...GPU_RULES, mdev: safe(required(oneLine)) };
 export const GPU_MIG_RULES: DeviceRules = {
   ...GPU_RULES,
-  'mig.ci': optional(isUint8),
-  'mig.gi': optional(isUint8),
-  'mig.uuid': optional(migUuid),
+  'mig.ci': safe(optional(isUint8)),
+  'mig.gi': safe(optional(isUint8)),
+  'mig.uuid': safe(optional(migUuid)),
 };
-export const PCI_RULES: DeviceRules = { address: pciAddress, firmware: optional(isBool) };
-export const UNIX_HOTPLUG_RULES: DeviceRules = { ...OWNER_RULES, ...MATCH_RULES, pci: optional(pciAddress) };
+export const PCI_RULES: DeviceRules = { address: safe(pciAddress), firmware: safe(optional(isBool)) };
+export const UNIX_HOTPLUG_RULES: DeviceRules = { ...OWNER_RULES, ...MATCH_RULES, pci: safe(optional(pciAddress)) };
 export const USB_RULES: DeviceRules = {
   ...OWNER_RULES,
   ...MATCH_RULES,
-  attached: optional(isBool),
-  busnum: optional(isUint32),
-  devnum: optional(isUint32),
-  serial: anything,
+  attached: safe(optional(isBool)),
+  busnum: safe(optional(isUint32)),
+  devnum: safe(optional(isUint32)),
+  serial: safe(anything),
 };
 
 export const physicalGpuRules = (instanceType: InstanceTypeName): DeviceRules =>
   instanceType === 'virtual-machine' ? GPU_RULES : { ...GPU_RULES, ...OWNER_RULES };
 
 export function tpmRules(instanceType: InstanceTypeName): DeviceRules {
-  const path = instanceType === 'container' ? required(oneLine) : oneLine;
+  const path = safe(instanceType === 'container' ? required(oneLine) : oneLine);
   return { path, pathrm: path };
 }
 
 export function nicRules(kind: NicKind, instanceType: InstanceTypeName): DeviceRules {
-  const rules: Record<string, Check> = { attached: optional(isBool) };
+  const rules: Record<string, KeyRule> = { attached: safe(optional(isBool)) };
   const hasCable = NIC_OPTIONS[kind].includes('host_name') || (kind === 'nic-macvlan' && instanceType !== 'container');
-  if (hasCable) rules['connected'] = optional(isBool);
-  for (const option of NIC_OPTIONS[kind]) rules[option] = optional(NIC_CHECKS[option]);
+  if (hasCable) rules['connected'] = safe(optional(isBool));
+  for (const option of NIC_OPTIONS[kind]) rules[option] = Object.assign(optional(NIC_CHECKS[option]), NIC_CHECKS[option]);
   if (kind === 'nic-physical' && instanceType === 'virtual-machine') {
     delete rules.hwaddr;
     delete rules.vlan;
   }
   if (rules['io.bus'] !== undefined && instanceType !== 'virtual-machine') {
-    rules['io.bus'] = optional(() => 'This option is only supported on virtual machines');
+    rules['io.bus'] = safe(optional(() => 'This option is only supported on virtual machines'));
   }
   return { ...rules, ...NIC_OVERRIDES[kind] };
 }

@@ -43,6 +43,7 @@ import { checkGpu, checkMigGpu, checkUnix, checkUnixHotplug, checkWithPrefix } f
 import { checkNic } from './nic-checks.js';
 import { optionError } from './option-checks.js';
 import { proxyError } from './proxy-device.js';
+import { type KeyRule, ruleIn } from '../values/key-rules.js';
 
 /** What the API says about one kind of device. */
 export interface KindDefinition {
@@ -100,3 +101,9 @@ const KINDS = {
 export type DeviceKind = keyof typeof KINDS;
 
 export const DEVICE_KINDS: Readonly<Record<DeviceKind, KindDefinition>> = KINDS;
+
+/** The rules of an option in each kind of a type of device, such as `nic`. Empty: of any type. */
+export const optionRules = (type: string, option: string): KeyRule[] =>
+  RULES_OF_KINDS.flatMap(([kind, rules]) => (type === '' || `${kind}-`.startsWith(`${type}-`) ? (ruleIn(rules, option) ?? []) : []));
+
+const RULES_OF_KINDS = Object.entries(DEVICE_KINDS).map(([kind, { rules }]) => [kind, rules('')] as const);

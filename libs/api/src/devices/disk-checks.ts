@@ -5,8 +5,9 @@ import { dependentDisks, isDependentDisk, isRootDisk, isTmpfsDisk } from './devi
 import { DISK_BURST_OPTIONS, diskBurstError } from './disk-limits.js';
 import { isSame, optionError } from './option-checks.js';
 import { octalMode } from '../values/file-mode.js';
-import { type Check, isBool } from '../values/value-checks.js';
+import { isBool } from '../values/value-checks.js';
 import { unixId } from './device-config-keys.js';
+import { type KeyRules, safe } from '../values/key-rules.js';
 
 export const checkDisk: DeviceCheck = (subject, context) =>
   optionError(subject, context) ??
@@ -65,11 +66,11 @@ function tmpfsError(disk: Readonly<ConfigMap>, { instanceType }: DeviceContext):
   return useless === undefined ? undefined : `The ${quote(useless)} property cannot be used with a tmpfs disk`;
 }
 
-const INITIAL_RULES: Readonly<Record<string, Check>> = {
-  'initial.copy': isBool,
-  'initial.gid': unixId,
-  'initial.mode': octalMode,
-  'initial.uid': unixId,
+const INITIAL_RULES: KeyRules = {
+  'initial.copy': safe(isBool),
+  'initial.gid': safe(unixId),
+  'initial.mode': safe(octalMode),
+  'initial.uid': safe(unixId),
 };
 
 function initialError({ name, device }: Subject, { instanceType, existing }: DeviceContext): string | undefined {

@@ -3,6 +3,7 @@ import { durationSeconds } from '../values/durations.js';
 import { isFalse, parseInteger, quote } from '../values/go-text.js';
 import { byteSizeError, parseByteSize } from '../values/units.js';
 import { type Check, optional } from '../values/value-checks.js';
+import { type KeyRules, safe } from '../values/key-rules.js';
 
 /** An I/O limit per second. Undefined: unlimited. */
 export interface DiskRates {
@@ -48,10 +49,10 @@ const isBurstLength: Check = (value) => {
   return seconds >= 1 && seconds <= DAY_SECONDS ? undefined : `Invalid duration ${quote(value)}: expected one from 1s to 24h`;
 };
 
-export const DISK_BURST_RULES: Readonly<Record<string, Check>> = Object.fromEntries(
+export const DISK_BURST_RULES: KeyRules = Object.fromEntries(
   [...DIRECTIONS, 'max'].flatMap((direction) => [
-    [`limits.${direction}.burst`, diskRatesError],
-    [`limits.${direction}.burst.length`, optional(isBurstLength)],
+    [`limits.${direction}.burst`, safe(diskRatesError)],
+    [`limits.${direction}.burst.length`, safe(optional(isBurstLength))],
   ]),
 );
 

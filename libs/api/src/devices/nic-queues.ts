@@ -3,6 +3,7 @@ import type { InstanceTypeName } from '../instances/instance.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { parseBitSize } from '../values/units.js';
 import { type Check, oneOf, optional } from '../values/value-checks.js';
+import { type KeyRules, safe } from '../values/key-rules.js';
 
 /** Bursts above the limits of a NIC, and its queueing discipline. */
 
@@ -29,17 +30,17 @@ const DISCIPLINES = [
   ...['pfifo', 'pfifo_fast', 'pfifo_head_drop', 'pie', 'sfb', 'sfq'],
 ];
 
-const rulesFor = (options: readonly string[]): Record<string, Check> =>
-  Object.fromEntries(options.map((option) => [option, optional(isBurstSize)]));
+const rulesFor = (options: readonly string[]): KeyRules =>
+  Object.fromEntries(options.map((option) => [option, safe(optional(isBurstSize))]));
 
 /** OVN has no rate for bursts. */
 export const BUCKET_RULES = rulesFor(optionsOf('bucket'));
 
 /** For NICs whose host side the kernel shapes. */
-export const QUEUE_RULES: Readonly<Record<string, Check>> = {
+export const QUEUE_RULES: KeyRules = {
   ...rulesFor(NIC_BURST_OPTIONS),
-  'queue.discipline': optional(oneOf(...DISCIPLINES)),
-  'queue.discipline.attach': optional(oneOf('queue', 'root')),
+  'queue.discipline': safe(optional(oneOf(...DISCIPLINES))),
+  'queue.discipline.attach': safe(optional(oneOf('queue', 'root'))),
 };
 
 const textOf = (nic: Readonly<ConfigMap>, direction: Direction, suffix = ''): string =>

@@ -1,5 +1,6 @@
 /** Where the image of an instance came from, and whether there is a newer one. Incus has nothing like it. */
 
+import { withoutCredentials } from '@incus/base/url-secrets.js';
 import type { ConfigMap } from '../values/config-map.js';
 
 export interface ImageUpdateSource {
@@ -26,7 +27,7 @@ export interface ImageUpdate {
 
 const FIELDS = ['server', 'protocol', 'alias', 'certificate'] as const;
 
-export const withoutCredentials = (url: string): string => url.replace(/^([a-z]+:\/\/)[^/]*@/i, '$1');
+export { withoutCredentials };
 
 /**
  * The properties that an instance gets as `image.*`. Its source is among them, because the record of a cached image expires or is

@@ -4,6 +4,7 @@ import type { ConfigMap } from '../values/config-map.js';
 import { isTrue, quote } from '../values/go-text.js';
 import type { KeyTexts } from '../values/key-text.js';
 import { type Check, isBool, optional } from '../values/value-checks.js';
+import { type KeyRules, safe, secret } from '../values/key-rules.js';
 
 export type HealthProbe =
   | { readonly kind: 'command'; readonly command: readonly string[] }
@@ -61,27 +62,37 @@ function targetOf(text: string): { readonly port: number; readonly path: string 
   return Number(port) <= 65_535 ? { port: Number(port), path } : undefined;
 }
 
-export const HEALTH_CHECK_RULES: Readonly<Record<string, Check>> = {
-  'healthcheck.command': optional((value) => {
-    if (value.length > COMMAND_LENGTH_MAX) return `The command is longer than ${COMMAND_LENGTH_MAX} characters`;
-    return commandOf(value) ? undefined : 'Invalid command: expected a line for /bin/sh, or a JSON array with a program and its arguments';
-  }),
-  'healthcheck.http': optional((value) =>
-    targetOf(value) ? undefined : `Invalid HTTP check ${quote(value)}: expected PORT or PORT/PATH, such as 8080/healthz`,
+export const HEALTH_CHECK_RULES: KeyRules = {
+  'healthcheck.command': secret(
+    optional((value) => {
+      if (value.length > COMMAND_LENGTH_MAX) return `The command is longer than ${COMMAND_LENGTH_MAX} characters`;
+      return commandOf(value)
+        ? undefined
+        : 'Invalid command: expected a line for /bin/sh, or a JSON array with a program and its arguments';
+    }),
   ),
-  'healthcheck.tcp': optional((value) =>
-    !value.includes('/') && targetOf(value) ? undefined : `Invalid port ${quote(value)}: expected a number from 1 to 65535`,
+  'healthcheck.http': secret(
+    optional((value) =>
+      targetOf(value) ? undefined : `Invalid HTTP check ${quote(value)}: expected PORT or PORT/PATH, such as 8080/healthz`,
+    ),
   ),
-  'healthcheck.interval': durationFrom('100ms', '24h'),
-  'healthcheck.timeout': durationFrom('100ms', '1h'),
-  'healthcheck.start_period': durationFrom('0s', '24h'),
-  'healthcheck.retries': optional((value) =>
-    /^[1-9]\d*$/.test(value) && Number(value) <= RETRIES_MAX
-      ? undefined
-      : `Invalid retries ${quote(value)}: expected a number from 1 to ${RETRIES_MAX}`,
+  'healthcheck.tcp': safe(
+    optional((value) =>
+      !value.includes('/') && targetOf(value) ? undefined : `Invalid port ${quote(value)}: expected a number from 1 to 65535`,
+    ),
   ),
-  'healthcheck.restart': optional(isBool),
-  'healthcheck.disabled': optional(isBool),
+  'healthcheck.interval': safe(durationFrom('100ms', '24h')),
+  'healthcheck.timeout': safe(durationFrom('100ms', '1h')),
+  'healthcheck.start_period': safe(durationFrom('0s', '24h')),
+  'healthcheck.retries': safe(
+    optional((value) =>
+      /^[1-9]\d*$/.test(value) && Number(value) <= RETRIES_MAX
+        ? undefined
+        : `Invalid retries ${quote(value)}: expected a number from 1 to ${RETRIES_MAX}`,
+    ),
+  ),
+  'healthcheck.restart': safe(optional(isBool)),
+  'healthcheck.disabled': safe(optional(isBool)),
 };
 
 export const HEALTH_CHECK_TEXTS: KeyTexts = {

@@ -1,7 +1,7 @@
 /** Every instance configuration key of 6.0 with a fixed name, and the patterns for the rest. */
 
 import { expiryError } from '../values/expiry.js';
-import { parseInteger, quote } from '../values/go-text.js';
+import { isTrue, parseInteger, quote } from '../values/go-text.js';
 import { rawIdmapError } from '../values/raw-idmap.js';
 import { scheduleError } from '../values/cron.js';
 import { byteSizeError, parseByteSize } from '../values/units.js';
@@ -31,28 +31,41 @@ import { credentialError, isSystemdCredentialKey } from './systemd-credentials.j
 import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '../values/backup-keys.js';
 import { OCI_RULES } from './oci-config.js';
+import { byOwnRule, freeForm, guarded, type KeyRule, type KeyRules, ruleIn, safe, secret } from '../values/key-rules.js';
+import {
+  INTERCEPTION,
+  LOW_LEVEL,
+  LOW_LEVEL_CONTAINER,
+  LOW_LEVEL_VM,
+  lowLevelUnless,
+  NESTING,
+  NVIDIA,
+  onlyDenies,
+  PRIVILEGE,
+  VOLATILE,
+} from './instance-guards.js';
 
 export interface InstanceConfigKey {
   /** Which instances have it. Profiles may set all of them. */
   readonly appliesTo: 'any' | 'container' | 'virtual-machine';
   /** Takes effect on a running container; else at the next start. */
   readonly isLive: boolean;
-  readonly check: Check;
+  readonly check: KeyRule;
   /** The value is a document whose syntax the daemon checks with its parser. */
   readonly document: 'yaml' | 'user-data' | undefined;
 }
 
 type Options = Partial<Pick<InstanceConfigKey, 'isLive' | 'document'>>;
 
-const define = (appliesTo: InstanceConfigKey['appliesTo'], check: Check, options: Options): InstanceConfigKey => ({
+const define = (appliesTo: InstanceConfigKey['appliesTo'], check: KeyRule, options: Options): InstanceConfigKey => ({
   appliesTo,
   check,
   isLive: options.isLive ?? false,
   document: options.document,
 });
-const any = (check: Check, options: Options = {}): InstanceConfigKey => define('any', check, options);
-const container = (check: Check, options: Options = {}): InstanceConfigKey => define('container', check, options);
-const vm = (check: Check, options: Options = {}): InstanceConfigKey => define('virtual-machine', check, options);
+const any = (check: KeyRule, options: Options = {}): InstanceConfigKey => define('any', check, options);
+const container = (check: KeyRule, options: Options = {}): InstanceConfigKey => define('container', check, options);
+const vm = (check: KeyRule, options: Options = {}): InstanceConfigKey => define('virtual-machine', check, options);
 
 const SCHEDULE_ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly', '@annually', '@yearly', '@startup', '@never'];
 const schedule: Check = (value) => scheduleError(value, SCHEDULE_ALIASES);
@@ -142,137 +155,147 @@ const environmentValue: Check = (value) => (/[\n\r\0]/.test(value) ? 'Environmen
 
 export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> = {
   // Any type.
-  'boot.autorestart': any(optional(isBool)),
-  'boot.autostart': any(optional(isBool)),
-  'boot.autostart.delay': any(optional(isInt64)),
-  'boot.autostart.priority': any(optional(isInt64)),
-  'boot.stop.priority': any(optional(isInt64)),
-  'boot.host_shutdown_action': any(optional(oneOf('stop', 'force-stop', 'stateful-stop')), { isLive: true }),
-  'boot.host_shutdown_timeout': any(optional(isInt64), { isLive: true }),
-  'cloud-init.network-config': any(anything, { document: 'yaml' }),
-  'cloud-init.user-data': any(anything, { document: 'user-data' }),
-  'cloud-init.vendor-data': any(anything, { document: 'user-data' }),
-  'cluster.evacuate': any(optional(oneOf('auto', 'migrate', 'live-migrate', 'refresh-migrate', 'stop', 'stateful-stop', 'force-stop'))),
-  'limits.cpu': any(optional(isCpuLimit), { isLive: true }),
-  'limits.cpu.nodes': any(optional(either(isCpuSet, oneOf('0', 'balanced'))), { isLive: true }),
-  'limits.disk.priority': any(optional(isPriority), { isLive: true }),
-  'limits.memory': any(memoryLimit, { isLive: true }),
-  'limits.memory.oom_priority': any(optional(inRange(-1000, 1000)), { isLive: true }),
-  'migration.stateful': any(optional(isBool)),
-  'raw.apparmor': any(anything, { isLive: true }),
-  'raw.idmap': any(rawIdmapError),
-  'security.guestapi': any(optional(isBool)),
-  'security.nesting': any(optional(isBool), { isLive: true }),
-  'security.protection.delete': any(optional(isBool), { isLive: true }),
-  'security.protection.start': any(optional(isBool), { isLive: true }),
+  'boot.autorestart': any(safe(optional(isBool))),
+  'boot.autostart': any(safe(optional(isBool))),
+  'boot.autostart.delay': any(safe(optional(isInt64))),
+  'boot.autostart.priority': any(safe(optional(isInt64))),
+  'boot.stop.priority': any(safe(optional(isInt64))),
+  'boot.host_shutdown_action': any(guarded(LOW_LEVEL, optional(oneOf('stop', 'force-stop', 'stateful-stop'))), { isLive: true }),
+  'boot.host_shutdown_timeout': any(guarded(LOW_LEVEL, optional(isInt64)), { isLive: true }),
+  'cloud-init.network-config': any(secret(anything), { document: 'yaml' }),
+  'cloud-init.user-data': any(secret(anything), { document: 'user-data' }),
+  'cloud-init.vendor-data': any(secret(anything), { document: 'user-data' }),
+  'cluster.evacuate': any(
+    safe(optional(oneOf('auto', 'migrate', 'live-migrate', 'refresh-migrate', 'stop', 'stateful-stop', 'force-stop'))),
+  ),
+  'limits.cpu': any(safe(optional(isCpuLimit)), { isLive: true }),
+  'limits.cpu.nodes': any(safe(optional(either(isCpuSet, oneOf('0', 'balanced')))), { isLive: true }),
+  'limits.disk.priority': any(safe(optional(isPriority)), { isLive: true }),
+  'limits.memory': any(safe(memoryLimit), { isLive: true }),
+  'limits.memory.oom_priority': any(guarded(LOW_LEVEL, optional(inRange(-1000, 1000))), { isLive: true }),
+  'migration.stateful': any(safe(optional(isBool))),
+  'raw.apparmor': any(guarded(LOW_LEVEL, anything, 'free-form'), { isLive: true }),
+  'raw.idmap': any(guarded(LOW_LEVEL, rawIdmapError, 'free-form')),
+  'security.guestapi': any(safe(optional(isBool))),
+  'security.nesting': any(guarded(NESTING, optional(isBool)), { isLive: true }),
+  'security.protection.delete': any(safe(optional(isBool)), { isLive: true }),
+  'security.protection.start': any(safe(optional(isBool)), { isLive: true }),
   ...Object.fromEntries(Object.entries({ ...BACKUP_RULES, ...INSTANCE_BACKUP_RULES }).map(([key, check]) => [key, any(check)])),
   ...Object.fromEntries(Object.entries(HEALTH_CHECK_RULES).map(([key, check]) => [key, any(check, { isLive: true })])),
-  'security.tags': any(optional(securityTags), { isLive: true }),
-  'placement.label': any(optional(isPlacementLabel), { isLive: true }),
-  'placement.policy': any(optional(oneOf('spread', 'together')), { isLive: true }),
-  'placement.scope': any(optional(oneOf('member', 'failure-domain')), { isLive: true }),
-  'placement.enforcement': any(optional(oneOf('preferred', 'required')), { isLive: true }),
-  'replication.members': any(replicationMembersError, { isLive: true }),
-  'replication.interval': any(replicationIntervalError, { isLive: true }),
-  'replication.max_age': any(replicationMaxAgeError, { isLive: true }),
-  'snapshots.schedule': any(optional(schedule)),
-  'snapshots.schedule.stopped': any(optional(isBool)),
-  'snapshots.pattern': any(anything),
-  'snapshots.expiry': any(expiryError),
-  'snapshots.expiry.manual': any(expiryError),
-  'volatile.apply_template': any(anything),
-  'volatile.base_image': any(anything),
-  'volatile.cloud-init.instance-id': any(optional(isUuid)),
-  'volatile.cluster.group': any(anything),
-  'volatile.cpu.nodes': any(optional(either(isCpuSet, oneOf('0', 'balanced')))),
-  'volatile.evacuate.origin': any(anything),
-  'volatile.last_state.power': any(anything),
-  'volatile.last_state.ready': any(isBool),
-  'volatile.rebalance.last_move': any(optional(isInt64)),
-  'volatile.uuid': any(optional(isUuid)),
-  'volatile.uuid.generation': any(optional(isUuid)),
+  'security.tags': any(safe(optional(securityTags)), { isLive: true }),
+  'placement.label': any(safe(optional(isPlacementLabel)), { isLive: true }),
+  'placement.policy': any(safe(optional(oneOf('spread', 'together'))), { isLive: true }),
+  'placement.scope': any(safe(optional(oneOf('member', 'failure-domain'))), { isLive: true }),
+  'placement.enforcement': any(safe(optional(oneOf('preferred', 'required'))), { isLive: true }),
+  'replication.members': any(guarded(byOwnRule('restricted.cluster.groups', 'restricted.cluster.target'), replicationMembersError), {
+    isLive: true,
+  }),
+  'replication.interval': any(safe(replicationIntervalError), { isLive: true }),
+  'replication.max_age': any(safe(replicationMaxAgeError), { isLive: true }),
+  'snapshots.schedule': any(safe(optional(schedule))),
+  'snapshots.schedule.stopped': any(safe(optional(isBool))),
+  'snapshots.pattern': any(safe(anything)),
+  'snapshots.expiry': any(safe(expiryError)),
+  'snapshots.expiry.manual': any(safe(expiryError)),
+  'volatile.apply_template': any(safe(anything)),
+  'volatile.base_image': any(safe(anything)),
+  'volatile.cloud-init.instance-id': any(guarded(VOLATILE, optional(isUuid))),
+  'volatile.cluster.group': any(guarded(VOLATILE, anything)),
+  'volatile.cpu.nodes': any(guarded(VOLATILE, optional(either(isCpuSet, oneOf('0', 'balanced'))))),
+  'volatile.evacuate.origin': any(guarded(VOLATILE, anything)),
+  'volatile.last_state.power': any(safe(anything)),
+  'volatile.last_state.ready': any(guarded(VOLATILE, isBool)),
+  'volatile.rebalance.last_move': any(guarded(VOLATILE, optional(isInt64))),
+  'volatile.uuid': any(guarded(VOLATILE, optional(isUuid))),
+  'volatile.uuid.generation': any(guarded(VOLATILE, optional(isUuid))),
 
   // Containers.
-  'limits.cpu.allowance': container(cpuAllowance, { isLive: true }),
-  'limits.cpu.priority': container(optional(isPriority), { isLive: true }),
-  'limits.hugepages.64KB': container(optional(isSize), { isLive: true }),
-  'limits.hugepages.1MB': container(optional(isSize), { isLive: true }),
-  'limits.hugepages.2MB': container(optional(isSize), { isLive: true }),
-  'limits.hugepages.1GB': container(optional(isSize), { isLive: true }),
-  'limits.memory.enforce': container(optional(oneOf('soft', 'hard')), { isLive: true }),
-  'limits.memory.swap': container(optional(either(isBool, isSize)), { isLive: true }),
-  'limits.memory.swap.priority': container(optional(isPriority), { isLive: true }),
-  'limits.processes': container(optional(isInt64), { isLive: true }),
-  'linux.kernel_modules': container(oneLine, { isLive: true }),
-  'migration.incremental.memory': container(optional(isBool), { isLive: true }),
-  'migration.incremental.memory.iterations': container(optional(isUint32), { isLive: true }),
-  'migration.incremental.memory.goal': container(optional(isUint32), { isLive: true }),
-  'nvidia.runtime': container(optional(isBool)),
-  'nvidia.driver.capabilities': container(oneLine),
-  'nvidia.require.cuda': container(oneLine),
-  'nvidia.require.driver': container(oneLine),
+  'limits.cpu.allowance': container(safe(cpuAllowance), { isLive: true }),
+  'limits.cpu.priority': container(safe(optional(isPriority)), { isLive: true }),
+  'limits.hugepages.64KB': container(safe(optional(isSize)), { isLive: true }),
+  'limits.hugepages.1MB': container(safe(optional(isSize)), { isLive: true }),
+  'limits.hugepages.2MB': container(safe(optional(isSize)), { isLive: true }),
+  'limits.hugepages.1GB': container(safe(optional(isSize)), { isLive: true }),
+  'limits.memory.enforce': container(
+    guarded(
+      lowLevelUnless((value) => value === 'hard'),
+      optional(oneOf('soft', 'hard')),
+    ),
+    { isLive: true },
+  ),
+  'limits.memory.swap': container(guarded(LOW_LEVEL_CONTAINER, optional(either(isBool, isSize))), { isLive: true }),
+  'limits.memory.swap.priority': container(safe(optional(isPriority)), { isLive: true }),
+  'limits.processes': container(safe(optional(isInt64)), { isLive: true }),
+  'linux.kernel_modules': container(guarded(LOW_LEVEL_CONTAINER, oneLine), { isLive: true }),
+  'migration.incremental.memory': container(safe(optional(isBool)), { isLive: true }),
+  'migration.incremental.memory.iterations': container(safe(optional(isUint32)), { isLive: true }),
+  'migration.incremental.memory.goal': container(safe(optional(isUint32)), { isLive: true }),
+  'nvidia.runtime': container(guarded(NVIDIA, optional(isBool))),
+  'nvidia.driver.capabilities': container(guarded(NVIDIA, oneLine)),
+  'nvidia.require.cuda': container(guarded(NVIDIA, oneLine)),
+  'nvidia.require.driver': container(guarded(NVIDIA, oneLine)),
   ...Object.fromEntries(Object.entries(OCI_RULES).map(([key, check]) => [key, container(check)])),
-  'raw.lxc': container(rawLxc),
-  'raw.seccomp': container(anything),
-  'security.bpffs.delegate_attachs': container(optional(listOf(isBpfName))),
-  'security.bpffs.delegate_cmds': container(optional(listOf(isBpfName))),
-  'security.bpffs.delegate_maps': container(optional(listOf(isBpfName))),
-  'security.bpffs.delegate_progs': container(optional(listOf(isBpfName))),
-  'security.bpffs.path': container(optional(isAbsolutePath, oneLine)),
-  'security.guestapi.images': container(optional(isBool)),
-  'security.idmap.base': container(optional(isUint32)),
-  'security.idmap.isolated': container(optional(isBool)),
-  'security.idmap.size': container(optional(isUint32)),
-  'security.privileged': container(optional(isBool)),
-  'security.protection.shift': container(optional(isBool), { isLive: true }),
-  'security.syscalls.allow': container(anything),
-  'security.syscalls.blacklist_default': container(optional(isBool)),
-  'security.syscalls.blacklist_compat': container(optional(isBool)),
-  'security.syscalls.blacklist': container(anything),
-  'security.syscalls.deny_default': container(optional(isBool)),
-  'security.syscalls.deny_compat': container(optional(isBool)),
-  'security.syscalls.deny': container(anything),
-  'security.syscalls.intercept.bpf': container(optional(isBool)),
-  'security.syscalls.intercept.bpf.devices': container(optional(isBool)),
-  'security.syscalls.intercept.mknod': container(optional(isBool)),
-  'security.syscalls.intercept.mount': container(optional(isBool)),
-  'security.syscalls.intercept.mount.allowed': container(anything, { isLive: true }),
-  'security.syscalls.intercept.mount.fuse': container(anything, { isLive: true }),
-  'security.syscalls.intercept.mount.shift': container(optional(isBool), { isLive: true }),
-  'security.syscalls.intercept.sched_setscheduler': container(optional(isBool)),
-  'security.syscalls.intercept.setxattr': container(optional(isBool)),
-  'security.syscalls.intercept.sysinfo': container(optional(isBool)),
-  'security.syscalls.whitelist': container(anything),
-  'volatile.last_state.idmap': container(anything),
-  'volatile.idmap.base': container(anything),
-  'volatile.idmap.current': container(anything),
-  'volatile.idmap.next': container(anything),
+  'raw.lxc': container(guarded(LOW_LEVEL_CONTAINER, rawLxc, 'free-form')),
+  'raw.seccomp': container(guarded(LOW_LEVEL_CONTAINER, anything, 'free-form')),
+  'security.bpffs.delegate_attachs': container(guarded(LOW_LEVEL_CONTAINER, optional(listOf(isBpfName)))),
+  'security.bpffs.delegate_cmds': container(guarded(LOW_LEVEL_CONTAINER, optional(listOf(isBpfName)))),
+  'security.bpffs.delegate_maps': container(guarded(LOW_LEVEL_CONTAINER, optional(listOf(isBpfName)))),
+  'security.bpffs.delegate_progs': container(guarded(LOW_LEVEL_CONTAINER, optional(listOf(isBpfName)))),
+  'security.bpffs.path': container(guarded(LOW_LEVEL_CONTAINER, optional(isAbsolutePath, oneLine))),
+  'security.guestapi.images': container(guarded(LOW_LEVEL_CONTAINER, optional(isBool))),
+  'security.idmap.base': container(guarded(LOW_LEVEL_CONTAINER, optional(isUint32))),
+  'security.idmap.isolated': container(safe(optional(isBool))),
+  'security.idmap.size': container(guarded(LOW_LEVEL_CONTAINER, optional(isUint32))),
+  'security.privileged': container(guarded(PRIVILEGE, optional(isBool))),
+  'security.protection.shift': container(safe(optional(isBool)), { isLive: true }),
+  'security.syscalls.allow': container(guarded(lowLevelUnless(), anything)),
+  'security.syscalls.blacklist_default': container(guarded(lowLevelUnless(isTrue), optional(isBool))),
+  'security.syscalls.blacklist_compat': container(safe(optional(isBool))),
+  'security.syscalls.blacklist': container(guarded(lowLevelUnless(onlyDenies), anything)),
+  'security.syscalls.deny_default': container(guarded(lowLevelUnless(isTrue), optional(isBool))),
+  'security.syscalls.deny_compat': container(safe(optional(isBool))),
+  'security.syscalls.deny': container(guarded(lowLevelUnless(onlyDenies), anything)),
+  'security.syscalls.intercept.bpf': container(guarded(INTERCEPTION, optional(isBool))),
+  'security.syscalls.intercept.bpf.devices': container(guarded(INTERCEPTION, optional(isBool))),
+  'security.syscalls.intercept.mknod': container(guarded(INTERCEPTION, optional(isBool))),
+  'security.syscalls.intercept.mount': container(guarded(INTERCEPTION, optional(isBool))),
+  'security.syscalls.intercept.mount.allowed': container(guarded(LOW_LEVEL_CONTAINER, anything), { isLive: true }),
+  'security.syscalls.intercept.mount.fuse': container(guarded(INTERCEPTION, anything), { isLive: true }),
+  'security.syscalls.intercept.mount.shift': container(guarded(LOW_LEVEL_CONTAINER, optional(isBool)), { isLive: true }),
+  'security.syscalls.intercept.sched_setscheduler': container(guarded(LOW_LEVEL_CONTAINER, optional(isBool))),
+  'security.syscalls.intercept.setxattr': container(guarded(INTERCEPTION, optional(isBool))),
+  'security.syscalls.intercept.sysinfo': container(guarded(INTERCEPTION, optional(isBool))),
+  'security.syscalls.whitelist': container(guarded(lowLevelUnless(), anything)),
+  'volatile.last_state.idmap': container(guarded(VOLATILE, anything)),
+  'volatile.idmap.base': container(guarded(VOLATILE, anything)),
+  'volatile.idmap.current': container(guarded(VOLATILE, anything)),
+  'volatile.idmap.next': container(guarded(VOLATILE, anything)),
 
   // Virtual machines.
   ...Object.fromEntries(
-    ['pk', 'kek', 'db', 'dbx', 'dbt', 'mok'].map((name) => [`initial.secureboot.${name}`, vm(anything, { isLive: true })]),
+    ['pk', 'kek', 'db', 'dbx', 'dbt', 'mok'].map((name) => [`initial.secureboot.${name}`, vm(safe(anything), { isLive: true })]),
   ),
-  'limits.memory.hotplug': vm(optional(either(isBool, isSize))),
-  'limits.memory.hugepages': vm(optional(isBool)),
-  'raw.qemu': vm(anything),
-  'raw.qemu.conf': vm(anything),
-  'raw.qemu.qmp.early': vm(anything),
-  'raw.qemu.qmp.post-start': vm(anything),
-  'raw.qemu.qmp.pre-start': vm(anything),
-  'raw.qemu.scriptlet': vm(anything),
-  'security.agent.metrics': vm(optional(isBool)),
-  'security.csm': vm(optional(isBool)),
-  'security.iommu': vm(optional(isBool)),
-  'security.secureboot': vm(optional(isBool)),
-  'security.sev': vm(optional(isBool)),
-  'security.sev.policy.es': vm(optional(isBool)),
-  'security.sev.session.dh': vm(anything),
-  'security.sev.session.data': vm(anything),
-  [VM_HARDWARE_KEY]: any(optional(oneOf(...VM_HARDWARE))),
-  'agent.nic_config': vm(optional(isBool)),
-  'volatile.apply_nvram': vm(optional(isBool)),
-  'volatile.vm.definition': vm(anything),
-  'volatile.vsock_id': vm(optional(isInt64)),
+  'limits.memory.hotplug': vm(safe(optional(either(isBool, isSize)))),
+  'limits.memory.hugepages': vm(guarded(LOW_LEVEL_VM, optional(isBool))),
+  'raw.qemu': vm(guarded(LOW_LEVEL_VM, anything, 'free-form')),
+  'raw.qemu.conf': vm(guarded(LOW_LEVEL_VM, anything, 'free-form')),
+  'raw.qemu.qmp.early': vm(guarded(LOW_LEVEL_VM, anything, 'free-form')),
+  'raw.qemu.qmp.post-start': vm(guarded(LOW_LEVEL_VM, anything, 'free-form')),
+  'raw.qemu.qmp.pre-start': vm(guarded(LOW_LEVEL_VM, anything, 'free-form')),
+  'raw.qemu.scriptlet': vm(guarded(LOW_LEVEL_VM, anything, 'free-form')),
+  'security.agent.metrics': vm(safe(optional(isBool))),
+  'security.csm': vm(safe(optional(isBool))),
+  'security.iommu': vm(safe(optional(isBool))),
+  'security.secureboot': vm(safe(optional(isBool))),
+  'security.sev': vm(safe(optional(isBool))),
+  'security.sev.policy.es': vm(safe(optional(isBool))),
+  'security.sev.session.dh': vm(safe(anything)),
+  'security.sev.session.data': vm(safe(anything)),
+  [VM_HARDWARE_KEY]: any(guarded(VOLATILE, optional(oneOf(...VM_HARDWARE)))),
+  'agent.nic_config': vm(safe(optional(isBool))),
+  'volatile.apply_nvram': vm(guarded(VOLATILE, optional(isBool))),
+  'volatile.vm.definition': vm(guarded(VOLATILE, anything)),
+  'volatile.vsock_id': vm(guarded(VOLATILE, optional(isInt64))),
 };
 
 const pciePort: Check = (value) =>
@@ -283,11 +306,9 @@ const pciePort: Check = (value) =>
 /** Ends of the names of `volatile.<device>.*`. */
 const VOLATILE_SUFFIXES: readonly (readonly [string, Check])[] = [
   ['.last_state.ip_addresses', listOf(isIp)],
-  ['.hwaddr', oneLine],
   ['.host_name', oneLine],
   ['.name', oneLine],
   ...[
-    '.apply_quota',
     '.ceph_rbd',
     '.mig.uuid',
     '.vgpu.uuid',
@@ -305,30 +326,72 @@ const VOLATILE_SUFFIXES: readonly (readonly [string, Check])[] = [
   ['.bus', pciePort],
 ];
 
-/** What Linux can limit a process in, by the names of getrlimit(2). One that LXC does not know would keep the instance from starting. */
-export const PROCESS_LIMITS: readonly string[] =
-  'as core cpu data fsize locks memlock msgqueue nice nofile nproc rss rtprio rttime sigpending stack'.split(' ');
-const processLimitKeys: ReadonlySet<string> = new Set(PROCESS_LIMITS.map((name) => `limits.kernel.${name}`));
 const processLimit: Check = (value) =>
   /^(unlimited|\d+)(:(unlimited|\d+))?$/.test(value)
     ? undefined
     : `Invalid process limit ${quote(value)}: must be a number or "unlimited", or two of them as soft:hard`;
 
+const OWN_LIMIT = safe(optional(processLimit));
+
+/** For a limit of something that the host shares. @param max Linux's usual limit, which needs no permission. */
+function sharedLimit(max: number): KeyRule {
+  const isUsual = (value: string): boolean => value.split(':').every((part) => Number(part) <= max);
+  const reason = `A value above ${max} needs restricted.containers.lowlevel=allow`;
+  return guarded({ ...lowLevelUnless(isUsual), reason }, optional(processLimit));
+}
+
+const PROCESS_LIMIT = 'limits.kernel.';
+
+/** What Linux can limit a process in, by the names of getrlimit(2). One that LXC does not know would keep the instance from starting. */
+export const PROCESS_LIMIT_RULES: KeyRules = {
+  as: OWN_LIMIT,
+  // The host's handler stores the dumps.
+  core: sharedLimit(0),
+  cpu: OWN_LIMIT,
+  data: OWN_LIMIT,
+  fsize: OWN_LIMIT,
+  locks: OWN_LIMIT,
+  memlock: sharedLimit(8 * 1024 ** 2),
+  msgqueue: sharedLimit(819_200),
+  nice: sharedLimit(20),
+  nofile: OWN_LIMIT,
+  nproc: OWN_LIMIT,
+  rss: OWN_LIMIT,
+  rtprio: sharedLimit(0),
+  rttime: OWN_LIMIT,
+  sigpending: sharedLimit(65_536),
+  stack: OWN_LIMIT,
+};
+
 /** Finds a key by name or pattern. */
 export function instanceConfigKey(key: string): InstanceConfigKey | undefined {
   if (Object.hasOwn(INSTANCE_CONFIG_KEYS, key)) return INSTANCE_CONFIG_KEYS[key];
   if (key.startsWith('volatile.')) {
+    if (key.endsWith('.hwaddr')) return any(safe(oneLine));
+    if (key.endsWith('.apply_quota')) return any(safe(anything));
     const check = VOLATILE_SUFFIXES.find(([suffix]) => key.endsWith(suffix))?.[1];
-    return check && any(check);
+    return check && any(guarded(VOLATILE, check));
   }
-  if (key.startsWith('environment.')) return any(environmentValue, { isLive: true });
-  if (key.startsWith('user.')) return any(anything, { isLive: true });
-  if (key.startsWith('image.')) return any(anything);
-  if (processLimitKeys.has(key)) return container(optional(processLimit));
-  if (key.startsWith('linux.sysctl.')) return container(oneLine);
-  if (key.startsWith('smbios11.')) return vm(anything, { isLive: true });
-  if (isSystemdCredentialKey(key)) return any((value) => credentialError(key, value), { isLive: true });
+  if (key.startsWith('environment.')) return any(secret(environmentValue), { isLive: true });
+  // The older names of `cloud-init.*`.
+  if (/^user\.(network-config|user-data|vendor-data)$/.test(key)) return any(secret(anything), { isLive: true });
+  if (key.startsWith('user.')) return any(freeForm(anything), { isLive: true });
+  if (key.startsWith('image.')) return any(safe(anything));
+  if (key.startsWith(PROCESS_LIMIT)) {
+    const rule = ruleIn(PROCESS_LIMIT_RULES, key.slice(PROCESS_LIMIT.length));
+    return rule && container(rule);
+  }
+  // LXC sets them inside the user namespace, where the kernel refuses those of the host.
+  if (key.startsWith('linux.sysctl.')) return container(safe(oneLine));
+  if (key.startsWith('smbios11.')) return vm(secret(anything), { isLive: true });
+  if (isSystemdCredentialKey(key))
+    return any(
+      secret((value) => credentialError(key, value)),
+      { isLive: true },
+    );
   // The daemon checks their GUIDs and values, with the codecs of the UEFI variables.
-  if (/^initial\.nvram(-binary)?\./.test(key)) return vm(anything, { isLive: true });
+  if (/^initial\.nvram(-binary)?\./.test(key)) return vm(safe(anything), { isLive: true });
   return undefined;
 }
+
+export const isSecretInstanceKey = (key: string): boolean => instanceConfigKey(key)?.check.secrecy === 'secret';

@@ -3,6 +3,7 @@ import { shellWords } from '@incus/base/shell-words.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { isTrue, quote } from '../values/go-text.js';
 import { type Check, isAbsolutePath, isBool, isIp, isUint32, listOf, optional } from '../values/value-checks.js';
+import { freeForm, type KeyRules, safe, secret } from '../values/key-rules.js';
 
 /** Whether the container had the runtime configuration of an OCI image when it was created or last started. */
 export const APPLICATION_KEY = 'volatile.container.oci';
@@ -33,15 +34,17 @@ const commandLine: Check = (value) => {
 
 const domain: Check = (value) => (/^[\w.-]{1,253}$/.test(value) ? undefined : `Invalid domain ${quote(value)}`);
 
-export const OCI_RULES: Readonly<Record<string, Check>> = {
-  'oci.command': optional(commandLine),
-  'oci.cwd': optional(isAbsolutePath),
-  'oci.dns.domain': optional(domain),
-  'oci.dns.nameservers': optional(listOf(isIp)),
-  'oci.dns.search': optional(listOf(domain)),
-  'oci.entrypoint': optional(commandLine),
-  'oci.gid': optional(isUint32),
-  'oci.uid': optional(isUint32),
-  [APPLICATION_KEY]: optional(isBool),
-  [IMAGE_CONFIG_KEY]: optional((value) => (parseImageConfig(value) === undefined ? 'Must be a JSON object of strings' : undefined)),
+export const OCI_RULES: KeyRules = {
+  'oci.command': secret(optional(commandLine)),
+  'oci.cwd': safe(optional(isAbsolutePath)),
+  'oci.dns.domain': safe(optional(domain)),
+  'oci.dns.nameservers': safe(optional(listOf(isIp))),
+  'oci.dns.search': safe(optional(listOf(domain))),
+  'oci.entrypoint': secret(optional(commandLine)),
+  'oci.gid': safe(optional(isUint32)),
+  'oci.uid': safe(optional(isUint32)),
+  [APPLICATION_KEY]: safe(optional(isBool)),
+  [IMAGE_CONFIG_KEY]: freeForm(
+    optional((value) => (parseImageConfig(value) === undefined ? 'Must be a JSON object of strings' : undefined)),
+  ),
 };

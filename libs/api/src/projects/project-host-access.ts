@@ -1,5 +1,5 @@
 /**
- * Options of NICs, volumes and networks that act on the host, and that a restricted project therefore may not set.
+ * Enforces the guards of keys that act on the host (`values/key-rules.ts`), for instances, profiles, devices, volumes and networks.
  *
  * Each check gets the value before and after a change and judges only what differs: what is already stored stays usable.
  */
@@ -10,6 +10,11 @@ import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import { isRootDisk } from '../devices/devices.js';
 import { quote } from '../values/go-text.js';
 import { isRestrictedProject, listed, restriction, zoneAllowed } from './project-restrictions.js';
+import { type Guard, type KeyRules, ruleIn } from '../values/key-rules.js';
+import { HOST_ROUTES } from '../devices/device-config-keys.js';
+import { optionRules } from '../devices/device-kinds.js';
+import { instanceConfigKey } from '../instances/instance-config-keys.js';
+import { GUARDED_VOLUME_RULES, isHarmlessMountOption } from '../values/volume-guards.js';
 
 interface Project {
   readonly name: string;
@@ -23,7 +28,39 @@ export interface DeviceSurroundings {
   readonly poolConfig: (pool: string) => ConfigMap;
 }
 
-const HOST_ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
+/** Why a restricted project may not change a key of `object` from `former`. */
+function changeRefusal(
+  restrictions: ConfigMap,
+  guard: Guard | undefined,
+  key: string,
+  object: ConfigMap,
+  former: ConfigMap,
+): string | undefined {
+  const value = object[key] ?? '';
+  if (guard?.judged !== 'on-change' || value === '' || value === former[key] || guard.isHarmless?.(value, object) === true)
+    return undefined;
+  if (guard.by.some((name) => restriction(restrictions, name) === 'allow')) return undefined;
+  return (
+    guard.reason ??
+    `This value of ${quote(key)} needs ${guard.by.map((name) => `${name}=allow`).join(' or ') || 'a project that is not restricted'}`
+  );
+}
+
+/** @param owner An instance or profile, with its own keys. @throws Fault `invalid` that names the key */
+export function checkConfigHostAccess(
+  project: Project,
+  owner: { readonly kind: string; readonly name: string; readonly config: ConfigMap },
+  before: ConfigMap,
+): void {
+  if (!isRestrictedProject(project.config)) return;
+  for (const key of Object.keys(owner.config)) {
+    const reason = changeRefusal(project.config, instanceConfigKey(key)?.check.guard, key, owner.config, before);
+    if (reason !== undefined)
+      throw invalid(
+        `Use of config ${quote(key)} on ${owner.kind} ${quote(owner.name)} of project ${quote(project.name)} is forbidden: ${reason}`,
+      );
+  }
+}
 
 /**
  * @param owner An instance or profile, with its own devices. `kind` is the word for it in messages.
@@ -38,24 +75,33 @@ export function checkDeviceHostAccess(
   if (!isRestrictedProject(project.config)) return;
   for (const [name, device] of Object.entries(owner.devices)) {
     const former = before[name] ?? {};
-    const reason = isRootDisk(device)
-      ? volumeRefusal(initialOf(device), initialOf(former), () => surroundings.poolConfig(device['pool'] ?? ''))?.reason
-      : nicRefusal(project.config, device, former, surroundings);
+    const reason =
+      optionRefusal(project.config, device, former) ??
+      (isRootDisk(device)
+        ? volumeRefusal(project.config, initialOf(device), initialOf(former), () => surroundings.poolConfig(device['pool'] ?? ''))?.reason
+        : routeRefusal(project.config, device, former, surroundings));
     if (reason !== undefined)
       throw invalid(`Invalid device ${quote(name)} on ${owner.kind} ${quote(owner.name)} of project ${quote(project.name)}: ${reason}`);
   }
 }
 
-function nicRefusal(
+function optionRefusal(restrictions: ConfigMap, device: ConfigMap, former: ConfigMap): string | undefined {
+  // A stored VLAN means something else on a different network.
+  const stored = former['network'] === device['network'] ? former : { ...former, vlan: '', 'vlan.tagged': '' };
+  return Object.keys(device)
+    .flatMap((option) =>
+      optionRules(device['type'] ?? '', option).map(({ guard }) => changeRefusal(restrictions, guard, option, device, stored)),
+    )
+    .find((reason) => reason !== undefined);
+}
+
+function routeRefusal(
   restrictions: ConfigMap,
   nic: ConfigMap,
   former: ConfigMap,
   { nicRoutesOnHost }: DeviceSurroundings,
 ): string | undefined {
-  // A project that may use unmanaged NICs can reach the host's network anyway.
   if (nic['type'] !== 'nic' || restriction(restrictions, 'restricted.devices.nic') === 'allow') return undefined;
-  if (nic['host_name'] && nic['host_name'] !== former['host_name'])
-    return 'Naming the interface on the host ("host_name") needs restricted.devices.nic=allow';
   const network = nic['network'] ?? '';
   const known = new Set(former['network'] === network ? routesOf(former) : []);
   const added = routesOf(nic).filter((route) => !known.has(route));
@@ -68,7 +114,8 @@ function nicRefusal(
   return `Route ${quote(outside)} not allowed in project: restricted.networks.subnets has no subnet of network ${quote(network)} that contains it`;
 }
 
-const routesOf = (nic: ConfigMap): string[] => HOST_ROUTES.flatMap((option) => listed(nic, option));
+const routesOf = (nic: ConfigMap): string[] =>
+  Object.keys(nic).flatMap((option) => (optionRules('nic', option).some(({ guard }) => guard === HOST_ROUTES) ? listed(nic, option) : []));
 
 const covers = (outer: IpNetwork, inner: IpNetwork | undefined): boolean =>
   inner !== undefined &&
@@ -76,28 +123,29 @@ const covers = (outer: IpNetwork, inner: IpNetwork | undefined): boolean =>
   isSameAddress(networkAddress(outer), networkAddress({ address: inner.address, prefixLength: outer.prefixLength }));
 
 const MOUNT_OPTIONS = 'block.mount_options';
-/** Other options can halt the host (`errors=panic`) or open its devices (`journal_path`, `logdev`). */
-const SAFE_MOUNT_OPTIONS: ReadonlySet<string> = new Set(
-  'defaults discard nodiscard lazytime noatime nodiratime relatime nodev noexec nosuid user_subvol_rm_allowed'.split(' '),
-);
-
-/** With arguments, `mkfs` reads and writes any file of the host. */
-const CREATE_OPTIONS = 'block.create_options';
 
 const initialOf = (disk: ConfigMap): ConfigMap =>
-  Object.fromEntries([MOUNT_OPTIONS, CREATE_OPTIONS].map((key) => [key, disk[`initial.${key}`] ?? '']));
+  Object.fromEntries(Object.keys(GUARDED_VOLUME_RULES).map((key) => [key, disk[`initial.${key}`] ?? '']));
 
-function volumeRefusal(config: ConfigMap, before: ConfigMap, poolConfig: () => ConfigMap): { key: string; reason: string } | undefined {
-  const options = config[CREATE_OPTIONS];
-  if (options && options !== before[CREATE_OPTIONS] && options !== poolConfig()[`volume.${CREATE_OPTIONS}`])
-    return { key: CREATE_OPTIONS, reason: `A restricted project may use only the pool's volume.${CREATE_OPTIONS}` };
-  const reason = mountOptionsRefusal(config, before, poolConfig);
-  return reason === undefined ? undefined : { key: MOUNT_OPTIONS, reason };
+function volumeRefusal(
+  restrictions: ConfigMap,
+  config: ConfigMap,
+  before: ConfigMap,
+  poolConfig: () => ConfigMap,
+): { key: string; reason: string } | undefined {
+  for (const [key, { guard }] of Object.entries(GUARDED_VOLUME_RULES)) {
+    const refusal = changeRefusal(restrictions, guard, key, config, before);
+    if (refusal === undefined || config[key] === poolConfig()[`volume.${key}`]) continue;
+    const reason = key === MOUNT_OPTIONS ? mountOptionsRefusal(config, before, poolConfig) : refusal;
+    if (reason !== undefined) return { key, reason };
+  }
+  return undefined;
 }
 
+/** Each option counts by itself. */
 function mountOptionsRefusal(config: ConfigMap, before: ConfigMap, poolConfig: () => ConfigMap): string | undefined {
   const known = listed(before, MOUNT_OPTIONS);
-  const added = listed(config, MOUNT_OPTIONS).filter((option) => !SAFE_MOUNT_OPTIONS.has(option) && !known.includes(option));
+  const added = listed(config, MOUNT_OPTIONS).filter((option) => !isHarmlessMountOption(option) && !known.includes(option));
   if (added.length === 0) return undefined;
   const preset = listed(poolConfig(), `volume.${MOUNT_OPTIONS}`);
   const refused = added.find((option) => !preset.includes(option));
@@ -107,21 +155,20 @@ function mountOptionsRefusal(config: ConfigMap, before: ConfigMap, poolConfig: (
 
 /** For the configuration of a custom volume or of an instance's volume. @throws Fault `invalid` */
 export function checkVolumeHostAccess(project: Project, config: ConfigMap, before: ConfigMap, poolConfig: () => ConfigMap): void {
-  const refusal = isRestrictedProject(project.config) ? volumeRefusal(config, before, poolConfig) : undefined;
+  const refusal = isRestrictedProject(project.config) ? volumeRefusal(project.config, config, before, poolConfig) : undefined;
   if (refusal !== undefined) throw invalid(`Invalid value for volume option ${quote(refusal.key)}: ${refusal.reason}`);
 }
 
-/** They take interfaces of the host, send to any address from there, or choose an address on the uplink. */
-const HOST_KEYS_OF_NETWORKS = /^(bridge\.external_interfaces$|tunnel\.|volatile\.network\.)/;
-
-/** For the configuration that a client gives a network of the project. @throws Fault `invalid` */
-export function checkNetworkHostAccess(project: Project, config: ConfigMap, before: ConfigMap): void {
+/** For the configuration that a client gives a network of the project. @param rules Of the network's type. @throws Fault `invalid` */
+export function checkNetworkHostAccess(project: Project, rules: KeyRules, config: ConfigMap, before: ConfigMap): void {
   if (!isRestrictedProject(project.config)) return;
   const where = `in restricted project ${quote(project.name)}`;
   for (const [key, value] of Object.entries(config)) {
     if (value === '' || value === before[key]) continue;
-    if (HOST_KEYS_OF_NETWORKS.test(key)) throw invalid(`Network option ${quote(key)} cannot be set ${where}`);
-    if (!key.startsWith('dns.zone.')) continue;
+    const guard = ruleIn(rules, key)?.guard;
+    if (changeRefusal(project.config, guard, key, config, before) !== undefined)
+      throw invalid(`Network option ${quote(key)} cannot be set ${where}`);
+    if (guard?.by.includes('restricted.networks.zones') !== true) continue;
     const known = listed(before, key);
     const zone = listed(config, key).find((name) => !known.includes(name) && !zoneAllowed(project.config, name));
     if (zone !== undefined)

@@ -7,6 +7,7 @@ import type { ProjectContents } from './project-limits.js';
 import { parseRawIdmap, type RawIdmapEntry } from '../values/raw-idmap.js';
 import { REPLICATION_MEMBERS } from '../instances/replication.js';
 import { isTmpfsDisk } from '../devices/devices.js';
+import { instanceConfigKey } from '../instances/instance-config-keys.js';
 
 /** What a restriction says where the project does not. Those that are not here say nothing. */
 const DEFAULTS: Readonly<Record<string, string>> = {
@@ -45,52 +46,6 @@ export const listed = (config: ConfigMap, key: string): string[] =>
     .split(',')
     .map((entry) => entry.trim())
     .filter((entry) => entry !== '');
-
-/** Interception that can be allowed; other keys below `security.syscalls.intercept` are low-level. */
-const INTERCEPTION: ReadonlySet<string> = new Set([
-  'security.syscalls.intercept.bpf',
-  'security.syscalls.intercept.bpf.devices',
-  'security.syscalls.intercept.mknod',
-  'security.syscalls.intercept.mount',
-  'security.syscalls.intercept.mount.fuse',
-  'security.syscalls.intercept.setxattr',
-  'security.syscalls.intercept.sysinfo',
-]);
-
-const LOW_LEVEL_CONTAINER: ReadonlySet<string> = new Set([
-  'boot.host_shutdown_action',
-  'boot.host_shutdown_timeout',
-  'limits.memory.oom_priority',
-  'limits.memory.swap',
-  'linux.kernel_modules',
-  'raw.apparmor',
-  'raw.idmap',
-  'raw.lxc',
-  'raw.seccomp',
-  'security.guestapi.images',
-  'security.idmap.base',
-  'security.idmap.size',
-]);
-
-const LOW_LEVEL_VM: ReadonlySet<string> = new Set([
-  'boot.host_shutdown_action',
-  'boot.host_shutdown_timeout',
-  'limits.memory.hugepages',
-  'limits.memory.oom_priority',
-  'raw.apparmor',
-  'raw.idmap',
-  'raw.qemu',
-  'raw.qemu.conf',
-  'raw.qemu.qmp.early',
-  'raw.qemu.qmp.post-start',
-  'raw.qemu.qmp.pre-start',
-  'raw.qemu.scriptlet',
-]);
-
-const isLowLevelForContainers = (key: string): boolean =>
-  LOW_LEVEL_CONTAINER.has(key) ||
-  key.startsWith('security.bpffs.') ||
-  (key.startsWith('security.syscalls.intercept') && !INTERCEPTION.has(key));
 
 type Kind = 'container' | 'virtual-machine' | 'profile';
 
@@ -135,20 +90,18 @@ export function checkRestrictions(contents: ProjectContents): void {
 
 function checkConfig(project: ProjectContents['project'], judged: Judged): void {
   const { kind } = judged;
-  const forContainers = kind !== 'virtual-machine';
-  const containersLowLevel = !forContainers || restriction(project.config, 'restricted.containers.lowlevel') === 'allow';
-  const vmsLowLevel = kind === 'container' || restriction(project.config, 'restricted.virtual-machines.lowlevel') === 'allow';
   const where = `on ${kind} ${quote(judged.name)} of project ${quote(project.name)}`;
+  // A profile must pass the restrictions of both types.
+  const otherType = { container: 'restricted.virtual-machines.', 'virtual-machine': 'restricted.containers.', profile: undefined }[kind];
+  const isMet = (name: string): boolean =>
+    (otherType !== undefined && name.startsWith(otherType)) || restriction(project.config, name) === 'allow';
   for (const [key, value] of Object.entries(judged.config)) {
-    if (key === 'raw.idmap' && !(containersLowLevel && vmsLowLevel)) {
-      const index = parseRawIdmap(value).findIndex((entry) => !isMappable(project.config, entry));
-      if (index >= 0) throw invalid(`Use of low-level "raw.idmap" element ${index} ${where} is forbidden`);
-      continue;
-    }
-    if ((!containersLowLevel && isLowLevelForContainers(key)) || (!vmsLowLevel && LOW_LEVEL_VM.has(key)))
-      throw invalid(`Use of low-level config ${quote(key)} ${where} is forbidden`);
-    const reason = forContainers ? configRefusal(project.config, key, value) : undefined;
-    if (reason !== undefined) throw invalid(`Invalid value ${quote(value)} for config ${quote(key)} ${where}: ${reason}`);
+    const guard = instanceConfigKey(key)?.check.guard;
+    if (guard?.judged !== 'always' || guard.by.every(isMet) || guard.isHarmless?.(value, judged.config) === true) continue;
+    if (guard.reason !== undefined) throw invalid(`Invalid value ${quote(value)} for config ${quote(key)} ${where}: ${guard.reason}`);
+    if (key !== 'raw.idmap') throw invalid(`Use of low-level config ${quote(key)} ${where} is forbidden`);
+    const index = parseRawIdmap(value).findIndex((entry) => !isMappable(project.config, entry));
+    if (index >= 0) throw invalid(`Use of low-level "raw.idmap" element ${index} ${where} is forbidden`);
   }
   for (const entry of listed(judged.config, REPLICATION_MEMBERS)) {
     const reason = replicationRefusal(project.config, entry);
@@ -179,21 +132,6 @@ function checkIsolation(restrictions: ConfigMap, config: ConfigMap, where: strin
   throw invalid(
     `Invalid value ${quote(config['security.idmap.isolated'] ?? '')} for config "security.idmap.isolated" ${where}: Non-isolated containers are forbidden`,
   );
-}
-
-function configRefusal(restrictions: ConfigMap, key: string, value: string): string | undefined {
-  if (key === 'security.nesting') {
-    const forbidden = restriction(restrictions, 'restricted.containers.nesting') === 'block' && isTrue(value);
-    return forbidden ? 'Container nesting is forbidden' : undefined;
-  }
-  if (key === 'security.privileged') {
-    const forbidden = restriction(restrictions, 'restricted.containers.privilege') !== 'allow' && isTrue(value);
-    return forbidden ? 'Privileged containers are forbidden' : undefined;
-  }
-  if (!INTERCEPTION.has(key) || isFalseOrEmpty(value)) return undefined;
-  return restriction(restrictions, 'restricted.containers.interception') === 'allow'
-    ? undefined
-    : 'Container syscall interception is forbidden';
 }
 
 /** Whether the host's ids of an entry of `raw.idmap` are among those that the project may use. */
@@ -334,12 +272,11 @@ export const zoneAllowed = (restrictions: ConfigMap, zone: string): boolean =>
   !isRestrictedProject(restrictions) ||
   listed(restrictions, 'restricted.networks.zones').some((allowed) => zone === allowed || zone.endsWith(`.${allowed}`));
 
-/** Volatile keys that say nothing the daemon relies on, or that users choose by other ways as well. */
-const isHarmlessVolatile = (key: string): boolean =>
-  ['volatile.apply_template', 'volatile.base_image', 'volatile.last_state.power'].includes(key) ||
-  ['volatile.container.oci', 'volatile.oci.image_config'].includes(key) ||
-  key.endsWith('.apply_quota') ||
-  key.endsWith('.hwaddr');
+/** Some volatile keys say nothing that the daemon relies on, or users choose them by other ways as well. */
+function isHarmlessVolatile(key: string): boolean {
+  const rule = instanceConfigKey(key)?.check;
+  return rule !== undefined && rule.guard === undefined;
+}
 
 /**
  * Volatile keys are the daemon's notes to itself: who may write them can make it do things. In restricted projects they are

@@ -17,6 +17,10 @@ export interface MetadataConfigKey {
   scope?: 'global' | 'local';
   shortdesc: string;
   type: string;
+  /** Not in Incus. Of a key that is not safe for tenants: the keys of a restricted project that can allow it. Empty: none can. */
+  x_restricted?: string[];
+  /** Not in Incus. Viewers do not get a `secret` value, and support bundles neither that nor a `free-form` one. */
+  x_secrecy?: 'free-form' | 'secret';
 }
 
 /** Configuration keys by entity (`instance`, `network-bridge`, …), then by group. */

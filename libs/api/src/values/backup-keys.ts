@@ -3,6 +3,7 @@ import { scheduleError } from './cron.js';
 import { quote } from './go-text.js';
 import { keepPolicyError } from './keep-policy.js';
 import { type Check, inRange, isBool, oneOf, optional } from './value-checks.js';
+import { byOwnRule, guarded, type KeyRules, safe } from './key-rules.js';
 
 const ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly', '@annually', '@yearly', '@never'];
 
@@ -14,11 +15,11 @@ export const isRepositoryName: Check = (value) =>
     : `Invalid repository name ${quote(value)}: use 1 to 63 letters, digits, dots, hyphens and underscores, and begin with a letter or digit`;
 
 export const BACKUP_RULES = {
-  'backups.keep': keepPolicyError,
-  'backups.quiesce': optional(isBool),
-  'backups.repository': optional(isRepositoryName),
-  'backups.schedule': isBackupSchedule,
-} as const satisfies Readonly<Record<string, Check>>;
+  'backups.keep': safe(keepPolicyError),
+  'backups.quiesce': safe(optional(isBool)),
+  'backups.repository': guarded(byOwnRule('restricted.backups.repositories'), optional(isRepositoryName)),
+  'backups.schedule': safe(isBackupSchedule),
+} as const satisfies KeyRules;
 
 /** Those that buckets have: nothing is frozen for their backups. */
 export const BUCKET_BACKUP_KEYS = ['backups.keep', 'backups.repository', 'backups.schedule'] as const;
@@ -35,10 +36,10 @@ export const BACKUP_TEXTS = {
 
 /** Those that only instances and profiles have. */
 export const INSTANCE_BACKUP_RULES = {
-  'backups.drill.schedule': isBackupSchedule,
-  'backups.drill.timeout': optional(inRange(1, 86_400)),
-  'backups.volumes': optional(oneOf('dependent', 'attached')),
-} as const satisfies Readonly<Record<string, Check>>;
+  'backups.drill.schedule': safe(isBackupSchedule),
+  'backups.drill.timeout': safe(optional(inRange(1, 86_400))),
+  'backups.volumes': safe(optional(oneOf('dependent', 'attached'))),
+} as const satisfies KeyRules;
 
 export const INSTANCE_BACKUP_TEXTS = {
   'backups.drill.schedule': [

@@ -1,9 +1,9 @@
 import type { NetworkTypeFacts } from '@incus/api/networks/network-types.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
-import type { Check } from '@incus/api/values/value-checks.js';
 import type { OvsdbRemote } from '../ovsdb/ovsdb-connection.js';
 import type { NetworkDriver } from './driver.js';
 import type { StoredNetwork } from './ovn/stored-network.js';
+import { type KeyRules } from '@incus/api/values/key-rules.js';
 
 /** Everything that the daemon knows about a network type. `registry.ts` lists the types. */
 export interface NetworkType extends NetworkTypeFacts {
@@ -11,7 +11,7 @@ export interface NetworkType extends NetworkTypeFacts {
   readonly title: string;
   readonly capabilities: NetworkCapabilities;
   /** Its configuration keys for `GET /1.0/metadata/configuration`, without `user.*`. `NAME` stands for a name that the user chooses. */
-  readonly keys: { readonly checks: Readonly<Record<string, Check>>; readonly texts: KeyTexts };
+  readonly keys: { readonly checks: KeyRules; readonly texts: KeyTexts };
   /** The host's interfaces that connect such a network to the outside. The daemon warns while one has no carrier. */
   externalInterfaces(config: Readonly<Record<string, string>>): string[];
   createDriver(context: NetworkDriverContext): NetworkDriver;

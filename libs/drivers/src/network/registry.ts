@@ -6,6 +6,7 @@ import { FakeNetworkDriver, FakeParentDriver } from './fake/fake.driver.js';
 import type { NetworkCapabilities, NetworkType } from './network-type.js';
 import { OVN } from './ovn/ovn.type.js';
 import { MACVLAN, PHYSICAL, SRIOV } from './parent/parent.type.js';
+import { type KeyRules } from '@incus/api/values/key-rules.js';
 
 const types = new Map<string, NetworkType>();
 
@@ -42,3 +43,6 @@ export const capabilitiesOf = ({ type }: { readonly type: string }): NetworkCapa
 
 /** The type of a network whose request names none. */
 export const defaultNetworkType = (isDefaultProject: boolean): string => (isDefaultProject ? BRIDGE : OVN).name;
+
+/** Empty for an unknown type. */
+export const networkRules = (type: string): KeyRules => networkTypes().find(({ name }) => name === type)?.keys.checks ?? {};

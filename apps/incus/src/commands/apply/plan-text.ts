@@ -2,7 +2,7 @@ import { type ApplyChange, type ApplyDifference, type ApplyPlan, applyTitle } fr
 import { quoted } from '../../output/go-text.js';
 
 const SIGNS = { create: '+', update: '~', delete: '-' } as const;
-/** Plans end up in the logs of CI systems. */
+/** The server hides the keys that are declared secret. This guesses among the others, such as `user.password`. */
 const SECRET = /pass|secret|token|credential|[._]key$/i;
 const VALUE_LENGTH_MAX = 100;
 

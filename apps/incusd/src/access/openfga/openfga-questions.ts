@@ -80,6 +80,9 @@ export function questionsFor({ method = 'GET', url = '' }: Pick<IncomingMessage,
   const questions = [...own, ...listed(ALWAYS)];
   // It decides whether secret keys are shown.
   if (collection === 'storage-pools' && path[2] === 'buckets') questions.push('can_edit storage_bucket');
+  const readsConfig = reads && (path.length <= 2 || path[2] === 'snapshots');
+  if (readsConfig && collection === 'instances' && !roles.hasRole('user', projectObject(project))) questions.push(...INSTANCE_FILES);
+  if (readsConfig && collection === 'profiles') questions.push('can_edit profile', 'can_create_instances project');
   // Below an instance, only a rebuild names other objects.
   if (reads || method === 'DELETE' || (collection === 'instances' && path.length > 2 && path[2] !== 'rebuild')) return questions;
   if (method === 'POST') questions.push(...listed(FOR_COPIES));

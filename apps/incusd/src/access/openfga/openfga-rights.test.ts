@@ -78,7 +78,7 @@ test('a request asks OpenFGA for the roles, and only for the entitlements that i
   // No role on the server; viewer and user, but not operator, of a project.
   expect(await callsFor('alice', 'GET', '/1.0/instances/one?project=web')).toBe(4);
   expect(await callsFor('alice', 'POST', '/1.0/instances/one/exec?project=web')).toBe(0);
-  expect(await callsFor('alice', 'GET', '/1.0/instances?all-projects=true')).toBe(1);
+  expect(await callsFor('alice', 'GET', '/1.0/instances?all-projects=true')).toBe(3);
   expect(await callsFor('alice', 'GET', '/1.0/instances/one?project=db')).toBe(0);
 });
 

@@ -3,11 +3,11 @@ import { listImages } from '@incus/db/repositories/images/images.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
 /**
- * The URL of a source, with the login under which the project has downloaded the same tag from the same registry. The refresh of that
+ * The URL of a source, with the login under which the project has downloaded the same alias from the same server. The refresh of that
  * image uses it too. An instance records its source without a login.
  */
-export function withStoredLogin(view: View, project: string, { server, protocol, alias, certificate }: ImageUpdateSource): string {
-  if (protocol !== 'oci' || server !== withoutCredentials(server)) return server;
+export function withStoredLogin(view: View, project: string, { server, alias, certificate }: ImageUpdateSource): string {
+  if (server !== withoutCredentials(server)) return server;
   const known = listImages(view, { project })
     .toSorted((a, b) => Date.parse(b.uploadedAt) - Date.parse(a.uploadedAt))
     .map(({ origin }) => origin)

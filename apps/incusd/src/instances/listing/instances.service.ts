@@ -23,6 +23,7 @@ import { PolledList } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
 import { sees } from '../../access/rights.js';
+import { seesSecretsOf, visibleInstance, visibleSnapshot } from '../../access/secret-keys.js';
 import { StoreOf } from '../../store.port.js';
 import { renderBackup } from './backup-render.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
@@ -78,7 +79,7 @@ export class InstancesService {
   async list(caller: Caller): Promise<Instance[]> {
     const records = await this.records(caller);
     const remote = await this.remote.ask(records, false);
-    return records.map((record) => this.render(record, remote.get(record.id)));
+    return records.map((record) => this.render(visibleInstance(caller, record), remote.get(record.id)));
   }
 
   /** The same as {@link list}, as JSON text. */
@@ -86,6 +87,7 @@ export class InstancesService {
     const scope = this.scope(caller);
     const all = await this.store.read((view) => this.texts.read(view, scope));
     const shown = all.filter(({ project, name }) => sees(caller, 'instance', project, name));
+    if (!shown.every((instance) => seesSecretsOf(caller, instance))) return JSON.stringify(await this.list(caller));
     const remote = await this.remote.ask(shown, false);
     const text = (instance: TextBesideStatus): string => {
       const { status, code } = remote.get(instance.id) ?? this.runtime.status(instance);
@@ -109,7 +111,13 @@ export class InstancesService {
       for (const index of indexes) {
         const record = records[index];
         if (record !== undefined)
-          full[index] = await this.fullOf(record, snapshots.get(record.id) ?? [], backups.get(record.id) ?? [], remote.get(record.id));
+          full[index] = await this.fullOf(
+            caller,
+            record,
+            snapshots.get(record.id) ?? [],
+            backups.get(record.id) ?? [],
+            remote.get(record.id),
+          );
       }
     };
     await Promise.all(Array.from({ length: STATE_CONCURRENCY }, worker));
@@ -122,32 +130,34 @@ export class InstancesService {
   }
 
   /** One instance. That of an offline member has the status Error. */
-  async shown(record: InstanceRecord, isFull: boolean): Promise<Instance | InstanceFull> {
+  async shown(caller: Caller, record: InstanceRecord, isFull: boolean): Promise<Instance | InstanceFull> {
     const remote = (await this.remote.ask([record], isFull)).get(record.id);
-    return isFull ? this.full(record, remote) : this.render(record, remote);
+    return isFull ? this.full(caller, record, remote) : this.render(visibleInstance(caller, record), remote);
   }
 
-  private async full(record: InstanceRecord, remote: RemoteInstance | undefined): Promise<InstanceFull> {
+  private async full(caller: Caller, record: InstanceRecord, remote: RemoteInstance | undefined): Promise<InstanceFull> {
     const [snapshots, backups] = await this.store.read((view) => [
       listInstanceSnapshots(view, record.id),
       instanceBackups.list(view, record.id),
     ]);
-    return this.fullOf(record, snapshots, backups, remote);
+    return this.fullOf(caller, record, snapshots, backups, remote);
   }
 
   /** As in Incus, snapshot sizes are left out: a pool query for each would make lists slow. */
   private async fullOf(
+    caller: Caller,
     record: InstanceRecord,
     snapshots: readonly InstanceSnapshotRecord[],
     backups: readonly BackupRecord[],
     remote?: RemoteInstance,
   ): Promise<InstanceFull> {
+    const visible = visibleInstance(caller, record);
     return {
-      ...this.render(record, remote),
+      ...this.render(visible, remote),
       backups: backups.map(renderBackup),
       // Incus has null for an instance whose member does not answer.
       state: remote === undefined ? await this.stateOf(record) : (remote.state as InstanceState),
-      snapshots: snapshots.map((snapshot) => renderSnapshot(record, snapshot, undefined)),
+      snapshots: snapshots.map((snapshot) => renderSnapshot(visible, visibleSnapshot(caller, record, snapshot), undefined)),
     };
   }
 

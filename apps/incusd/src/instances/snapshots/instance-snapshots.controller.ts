@@ -40,7 +40,7 @@ export class InstanceSnapshotsController {
   @Get(':snapshot')
   async get(@CallerOf caller: Caller, @PathName('instance') instance: string, @PathName('snapshot') name: string): Promise<Reply> {
     const found = await this.snapshots.find(caller, instance, name);
-    return sync(await this.snapshots.render(found), etagOfSnapshot(found.snapshot));
+    return sync(await this.snapshots.render(caller, found), etagOfSnapshot(found.snapshot));
   }
 
   @Put(':snapshot')

@@ -23,6 +23,7 @@ import { Snapshots } from '../../storage/snapshots/snapshots.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { InstanceSnapshotKind } from './instance-snapshot-kind.js';
 import { renderSnapshot } from '../listing/snapshot-render.js';
+import { visibleInstance, visibleSnapshot } from '../../access/secret-keys.js';
 
 export interface FoundSnapshot {
   readonly instance: InstanceRecord;
@@ -53,7 +54,7 @@ export class InstanceSnapshotsService {
       const found = getInstance(view, caller.project, instanceName);
       return [found, listInstanceSnapshots(view, found.id)];
     });
-    return Promise.all(snapshots.map((snapshot) => this.render({ instance, snapshot })));
+    return Promise.all(snapshots.map((snapshot) => this.render(caller, { instance, snapshot })));
   }
 
   /** @throws Fault `not-found` */
@@ -61,9 +62,9 @@ export class InstanceSnapshotsService {
     return this.store.read((view) => getInstanceSnapshot(view, caller.project, instanceName, name));
   }
 
-  async render({ instance, snapshot }: FoundSnapshot): Promise<InstanceSnapshot> {
+  async render(caller: Caller, { instance, snapshot }: FoundSnapshot): Promise<InstanceSnapshot> {
     const sizeBytes = await this.volumes.usageBytes(this.specs.volumeOf(instance), snapshot.name);
-    return renderSnapshot(instance, snapshot, sizeBytes);
+    return renderSnapshot(visibleInstance(caller, instance), visibleSnapshot(caller, instance, snapshot), sizeBytes);
   }
 
   async create(caller: Caller, instanceName: string, post: InstanceSnapshotsPost): Promise<Operation> {

@@ -24,6 +24,7 @@ import { namedAcls } from '../rules/named-acls.js';
 import { requireZones } from '../zones/zones-of-network.js';
 import { requireFreeParent } from './parent-use.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
+import { networkRules } from '@incus/drivers/network/registry.js';
 
 /** Checks the new configuration of an existing network. */
 @Injectable()
@@ -45,7 +46,7 @@ export class NetworkConfigChecks {
     const { name, project, config: former } = network;
     const driver = networkDriver(this.drivers, network.type);
     requireShortLists([asked], [former]);
-    checkNetworkHostAccess(await this.store.read((view) => getProject(view, caller.project)), asked, former);
+    checkNetworkHostAccess(await this.store.read((view) => getProject(view, caller.project)), networkRules(network.type), asked, former);
     driver.validate(name, asked);
     this.peers.gate.requireSettings(former, asked);
     if (usesOpenVSwitch(asked) !== usesOpenVSwitch(former)) await this.store.read((view) => this.requireIdle(view, network));

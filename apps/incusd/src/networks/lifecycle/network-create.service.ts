@@ -17,6 +17,7 @@ import { StandaloneNetworks } from './standalone-networks.service.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import { setNetworkMemberState, setNetworkState } from '@incus/db/repositories/networks/networks.repository.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { networkRules } from '@incus/drivers/network/registry.js';
 
 /** Checks a request to create a network, and passes it to the steps for a single server or for a cluster. */
 @Injectable()
@@ -63,7 +64,7 @@ export class NetworkCreateService {
     driver.checkName(post.name);
     if (owner !== DEFAULT_PROJECT && !capabilitiesOf({ type }).allowedInProjects)
       throw invalid('Network type does not support non-default projects');
-    for (const config of configs) checkNetworkHostAccess(requested, config, {});
+    for (const config of configs) checkNetworkHostAccess(requested, networkRules(type), config, {});
     for (const config of configs) this.peers.gate.requireSettings({}, config);
     const event = networkEvent(caller, { action: 'network-created', path: ['networks', post.name], project: owner });
     return { driver, type, project: owner, post, event };

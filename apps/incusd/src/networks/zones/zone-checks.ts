@@ -5,6 +5,8 @@ import type { NetworkZoneRecordEntry } from '@incus/api/networks/network-zone.js
 import { anything, type Check, isBool, isIp, listOf, oneLine, optional } from '@incus/api/values/value-checks.js';
 import { canServe, encodeValue, syntaxOf, TTL_MAX_S } from '../dns/dns-records.js';
 import { contactName } from '../dns/zone-contact.js';
+import { type KeyRules, ruleIn, safe, secret } from '@incus/api/values/key-rules.js';
+import { keysBelow } from '@incus/drivers/network/network-type.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -20,18 +22,19 @@ export function checkZoneName(name: string): void {
 }
 
 /** `peers.NAME.<key>`: who may transfer the zone. */
-export const ZONE_PEER_CHECKS: Readonly<Record<string, Check>> = { address: optional(isIp), key: optional(anything) };
-
-/** TSIG keys. */
-export const isSecretZoneKey = (key: string): boolean => key.startsWith('peers.') && key.endsWith('.key');
+const ZONE_PEER_CHECKS: KeyRules = { address: safe(optional(isIp)), key: secret(optional(anything)) };
 
 const isContact: Check = (value) => (contactName(value) === undefined ? `${quote(value)} is not an email address` : undefined);
 
-export const ZONE_CHECKS: Readonly<Record<string, Check>> = {
-  'dns.contact': optional(isContact),
-  'dns.nameservers': listOf(anything),
-  'network.nat': optional(isBool),
+const ZONE_CHECKS: KeyRules = {
+  'dns.contact': safe(optional(isContact)),
+  'dns.nameservers': safe(listOf(anything)),
+  'network.nat': safe(optional(isBool)),
 };
+
+export const ZONE_RULES: KeyRules = { ...ZONE_CHECKS, ...keysBelow('peers', ZONE_PEER_CHECKS) };
+
+export const isSecretZoneKey = (key: string): boolean => ruleIn(ZONE_RULES, key)?.secrecy === 'secret';
 
 /** The description and default of each key of a zone. */
 export const ZONE_TEXTS: KeyTexts = {

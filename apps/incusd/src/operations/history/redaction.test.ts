@@ -5,7 +5,7 @@ test.each([
   ['Get "https://bob:hunter2@images.example/a.tar": refused', 'Get "https://***@images.example/a.tar": refused'],
   ['https://bob:p@s/s@host/x failed', 'https://***@host/x failed'],
   ['https://bob:what?@host/x failed', 'https://*** failed'],
-  ['https://host/x?X-Amz-Signature=abc&by=a@b failed', 'https://*** failed'],
+  ['https://host/x?X-Amz-Signature=abc&by=a@b failed', 'https://host/x?*** failed'],
   ['wss://[::1]:8443/1.0/operations/1/websocket?secret=abc closed', 'wss://[::1]:8443/1.0/operations/1/websocket?*** closed'],
   ['GET /export?secret=abc&project=p', 'GET /export?secret=***&project=p'],
   ['{"password":"abc"} with Bearer abcdefgh.ijk', '{"password":"***"} with Bearer ***'],

@@ -17,6 +17,7 @@ import { configurationMetadata } from '../../metadata/config-metadata.js';
 import { storageProbes } from '../../server/doctor/storage-probes.js';
 import { InstanceVolumesService } from '../instance-volumes/instance-volumes.service.js';
 import { type StorageDrivers, StorageDriversOf } from './storage-drivers.js';
+import { admin, safe } from '@incus/api/values/key-rules.js';
 
 /** Follows `docs/internals/checklists/storage-backend.md` with a small back end, which takes a lock for each active volume. */
 
@@ -61,8 +62,8 @@ const backEnd: TreeBackEnd = {
 const TINY: StorageDriverDefinition = {
   name: 'tiny',
   remote: true,
-  poolKeys: { rules: { 'tiny.everywhere': optional(isBool) }, texts: { 'tiny.everywhere': ['All members see the pool.'] } },
-  volumeKeys: { rules: { 'tiny.fast': optional(isBool) }, texts: { 'tiny.fast': ['Puts the volume on fast disks.'] } },
+  poolKeys: { rules: { 'tiny.everywhere': admin(optional(isBool)) }, texts: { 'tiny.everywhere': ['All members see the pool.'] } },
+  volumeKeys: { rules: { 'tiny.fast': safe(optional(isBool)) }, texts: { 'tiny.fast': ['Puts the volume on fast disks.'] } },
   capabilities: (config) => ({ shared: config['tiny.everywhere'] === 'true', cachesImages: true, listsImages: false }),
   sharedKey: 'tiny.everywhere',
   probes: ({ isUsed }) => ({ tiny: () => ok(isUsed ? 'in use' : 'unused') }),

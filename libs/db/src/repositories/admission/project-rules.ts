@@ -2,7 +2,12 @@
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { checkDeviceHostAccess, checkVolumeHostAccess, type DeviceSurroundings } from '@incus/api/projects/project-host-access.js';
+import {
+  checkConfigHostAccess,
+  checkDeviceHostAccess,
+  checkVolumeHostAccess,
+  type DeviceSurroundings,
+} from '@incus/api/projects/project-host-access.js';
 import {
   checkLimits,
   type CountedInstance,
@@ -50,10 +55,11 @@ export function requireProjectRules(view: View, name: string, attempted: string,
   try {
     checkLimits(contents, { before, after });
     checkRestrictions(contents);
-    for (const one of instances)
-      checkDeviceHostAccess(project, { ...one.after, kind: one.after.type }, one.before?.devices ?? {}, surroundings);
-    if (profile !== undefined)
-      checkDeviceHostAccess(project, { ...profile.after, kind: 'profile' }, profile.before?.devices ?? {}, surroundings);
+    const owners = [...instances.map((one) => ({ ...one, kind: one.after.type })), ...(profile ? [{ ...profile, kind: 'profile' }] : [])];
+    for (const { kind, before: former, after: owner } of owners) {
+      checkConfigHostAccess(project, { ...owner, kind }, former?.config ?? {});
+      checkDeviceHostAccess(project, { ...owner, kind }, former?.devices ?? {}, surroundings);
+    }
   } catch (cause) {
     throw faultFrom(`Failed checking if ${attempted} allowed`, cause);
   }

@@ -27,8 +27,8 @@ export function seccompProfile(config: Config, architecture: string, intercepted
   const allowed = config['security.syscalls.allow'] || config['security.syscalls.whitelist'];
   if (allowed) return `2\nallowlist\n[all]\n${withInterception(allowed.trimEnd(), intercepted)}\n`;
   const lines: string[] = [];
-  const useDefault = config['security.syscalls.deny_default'] ?? config['security.syscalls.blacklist_default'];
-  if (useDefault === undefined || isTrue(useDefault)) {
+  const useDefault = config['security.syscalls.deny_default'] || config['security.syscalls.blacklist_default'];
+  if (!useDefault || isTrue(useDefault)) {
     lines.push('reject_force_umount', '[all]', ...DEFAULT_DENIED.map((name) => `${name} errno ${ENOSYS}`));
   }
   const denied = config['security.syscalls.deny'] || config['security.syscalls.blacklist'] || '';

@@ -4,14 +4,15 @@ import * as is from '@incus/api/values/value-checks.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import type { Check } from '@incus/api/values/value-checks.js';
 import { PASSWORD_BYTES_MAX } from '../../host/sockets/signed-connection.js';
+import { admin, type KeyRules } from '@incus/api/values/key-rules.js';
 
 /** `bgp.peers.NAME.<key>`, of bridges and physical networks. */
-export const BGP_PEER_RULES: Readonly<Record<string, Check>> = {
-  address: is.optional(is.isIp),
-  asn: is.optional(is.inRange(1, 4294967294)),
-  holdtime: is.optional(is.inRange(9, 65535)),
-  interface: is.optional(is.isInterfaceName),
-  password: is.anything,
+export const BGP_PEER_RULES: KeyRules = {
+  address: admin(is.optional(is.isIp)),
+  asn: admin(is.optional(is.inRange(1, 4294967294))),
+  holdtime: admin(is.optional(is.inRange(9, 65535))),
+  interface: admin(is.optional(is.isInterfaceName)),
+  password: admin(is.anything, 'secret'),
 };
 
 export const BGP_PEER_TEXTS: KeyTexts = {

@@ -1,19 +1,20 @@
 import { invalid } from '@incus/base/fault.js';
 import { isTrue, listItems, quote } from '@incus/api/values/go-text.js';
-import { inRange, isBool, optional, type Check } from '@incus/api/values/value-checks.js';
+import { inRange, isBool, optional } from '@incus/api/values/value-checks.js';
 import { portCount, type PortRange } from '@incus/api/values/port-range.js';
 import { contains, type IpAddress, networkOf, parseCidr, parseIp } from '../addresses/ip-address.js';
 import { parsePorts, repeatedPort } from '../addresses/port-ranges.js';
 import type { OvnLoadBalancer } from './ovn-network.js';
+import { type KeyRules, safe } from '@incus/api/values/key-rules.js';
 
 const seconds = inRange(0, 4294967295);
 
-const CONFIG: Readonly<Record<string, Check>> = {
-  healthcheck: optional(isBool),
-  'healthcheck.failure_count': seconds,
-  'healthcheck.interval': seconds,
-  'healthcheck.success_count': seconds,
-  'healthcheck.timeout': seconds,
+const CONFIG: KeyRules = {
+  healthcheck: safe(optional(isBool)),
+  'healthcheck.failure_count': safe(seconds),
+  'healthcheck.interval': safe(seconds),
+  'healthcheck.success_count': safe(seconds),
+  'healthcheck.timeout': safe(seconds),
 };
 
 /** @param network Configuration of the network, whose subnets the backends are in. @throws Fault `invalid` with Incus' message. */

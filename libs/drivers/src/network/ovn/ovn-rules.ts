@@ -4,11 +4,12 @@ import * as is from '@incus/api/values/value-checks.js';
 import type { Check } from '@incus/api/values/value-checks.js';
 import { formatIp, sameIp } from '../addresses/ip-address.js';
 import { externalInterfaces } from '../config/network-rules.js';
-import { TUNNEL_RULES } from '../bridge/bridge-rules.js';
+import { TUNNEL_RULES, ZONES } from '../bridge/bridge-rules.js';
 import { probeAddress, subnetsOf } from './ovn-addresses.js';
 import { tunnelNames } from '../config/tunnels.js';
 import { tunnelInterface } from './ovn-tunnels.js';
 import { durationSeconds } from '@incus/api/values/durations.js';
+import { byOwnRule, guarded, type KeyRules, NEVER, safe } from '@incus/api/values/key-rules.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -19,47 +20,47 @@ const addressOrMode = (check: Check): Check => is.optional((value) => (value ===
 const duration: Check = (value) => (durationSeconds(value) === undefined ? `time: invalid duration ${quote(value)}` : undefined);
 
 /** The keys of an OVN network, except those that contain a name of the user's choice. */
-export const OVN_RULES: Readonly<Record<string, Check>> = {
-  'bridge.external_interfaces': is.optional(externalInterfaces),
-  'bridge.hwaddr': is.optional(is.isMac),
-  'bridge.mtu': is.optional(is.isMtu),
-  'bridge.multicast_relay': is.optional(is.isBool),
-  'bridge.multicast_snooping': is.optional(is.isBool),
-  'dns.domain': is.oneLine,
-  'dns.mode': is.optional(is.oneOf('managed', 'none')),
-  'dns.nameservers': is.optional(is.listOf(is.isIp)),
-  'dns.search': is.oneLine,
-  'dns.zone.forward': is.oneLine,
-  'dns.zone.reverse.ipv4': is.oneLine,
-  'dns.zone.reverse.ipv6': is.oneLine,
-  'ipv4.address': addressOrMode(is.isIpv4Cidr),
-  'ipv4.dhcp': is.optional(is.isBool),
-  'ipv4.dhcp.expiry': is.optional(duration),
-  'ipv4.dhcp.gateway': is.optional((value) => (value === 'none' ? undefined : is.isIpv4(value))),
-  'ipv4.dhcp.ranges': is.optional(is.listOf(is.isIpv4Range)),
-  'ipv4.dhcp.routes': is.optional(is.isDhcpRouteList),
-  'ipv4.l3only': is.optional(is.isBool),
-  'ipv4.nat': is.optional(is.isBool),
-  'ipv4.nat.address': is.optional(is.isIpv4),
-  'ipv6.address': addressOrMode(is.isIpv6Cidr),
-  'ipv6.dhcp': is.optional(is.isBool),
-  'ipv6.dhcp.stateful': is.optional(is.isBool),
-  'ipv6.l3only': is.optional(is.isBool),
-  'ipv6.nat': is.optional(is.isBool),
-  'ipv6.nat.address': is.optional(is.isIpv6),
-  'ipv6.ra': is.optional(is.isBool),
-  network: is.oneLine,
-  'security.acls': is.anything,
-  'security.acls.default.egress.action': is.optional(is.oneOf(...ACL_ACTIONS)),
-  'security.acls.default.egress.logged': is.optional(is.isBool),
-  'security.acls.default.ingress.action': is.optional(is.oneOf(...ACL_ACTIONS)),
-  'security.acls.default.ingress.logged': is.optional(is.isBool),
-  'volatile.network.ipv4.address': is.optional(is.isIpv4),
-  'volatile.network.ipv6.address': is.optional(is.isIpv6),
+export const OVN_RULES: KeyRules = {
+  'bridge.external_interfaces': guarded(NEVER, is.optional(externalInterfaces)),
+  'bridge.hwaddr': safe(is.optional(is.isMac)),
+  'bridge.mtu': safe(is.optional(is.isMtu)),
+  'bridge.multicast_relay': safe(is.optional(is.isBool)),
+  'bridge.multicast_snooping': safe(is.optional(is.isBool)),
+  'dns.domain': safe(is.oneLine),
+  'dns.mode': safe(is.optional(is.oneOf('managed', 'none'))),
+  'dns.nameservers': safe(is.optional(is.listOf(is.isIp))),
+  'dns.search': safe(is.oneLine),
+  'dns.zone.forward': guarded(ZONES, is.oneLine),
+  'dns.zone.reverse.ipv4': guarded(ZONES, is.oneLine),
+  'dns.zone.reverse.ipv6': guarded(ZONES, is.oneLine),
+  'ipv4.address': safe(addressOrMode(is.isIpv4Cidr)),
+  'ipv4.dhcp': safe(is.optional(is.isBool)),
+  'ipv4.dhcp.expiry': safe(is.optional(duration)),
+  'ipv4.dhcp.gateway': safe(is.optional((value) => (value === 'none' ? undefined : is.isIpv4(value)))),
+  'ipv4.dhcp.ranges': safe(is.optional(is.listOf(is.isIpv4Range))),
+  'ipv4.dhcp.routes': safe(is.optional(is.isDhcpRouteList)),
+  'ipv4.l3only': safe(is.optional(is.isBool)),
+  'ipv4.nat': safe(is.optional(is.isBool)),
+  'ipv4.nat.address': guarded(byOwnRule('restricted.networks.subnets'), is.optional(is.isIpv4)),
+  'ipv6.address': safe(addressOrMode(is.isIpv6Cidr)),
+  'ipv6.dhcp': safe(is.optional(is.isBool)),
+  'ipv6.dhcp.stateful': safe(is.optional(is.isBool)),
+  'ipv6.l3only': safe(is.optional(is.isBool)),
+  'ipv6.nat': safe(is.optional(is.isBool)),
+  'ipv6.nat.address': guarded(byOwnRule('restricted.networks.subnets'), is.optional(is.isIpv6)),
+  'ipv6.ra': safe(is.optional(is.isBool)),
+  network: guarded(byOwnRule('restricted.networks.uplinks'), is.oneLine),
+  'security.acls': safe(is.anything),
+  'security.acls.default.egress.action': safe(is.optional(is.oneOf(...ACL_ACTIONS))),
+  'security.acls.default.egress.logged': safe(is.optional(is.isBool)),
+  'security.acls.default.ingress.action': safe(is.optional(is.oneOf(...ACL_ACTIONS))),
+  'security.acls.default.ingress.logged': safe(is.optional(is.isBool)),
+  'volatile.network.ipv4.address': guarded(NEVER, is.optional(is.isIpv4)),
+  'volatile.network.ipv6.address': guarded(NEVER, is.optional(is.isIpv6)),
 };
 
 /** Options of `tunnel.NAME.*`. One with several remote ends has an interface for each. */
-export const OVN_TUNNEL_RULES: Readonly<Record<string, Check>> = { ...TUNNEL_RULES, remote: is.optional(is.listOf(is.isIp)) };
+export const OVN_TUNNEL_RULES: KeyRules = { ...TUNNEL_RULES, remote: guarded(NEVER, is.optional(is.listOf(is.isIp))) };
 
 function ruleOf(key: string): Check | undefined {
   if (key.startsWith('user.')) return is.anything;

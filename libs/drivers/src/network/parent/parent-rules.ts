@@ -6,37 +6,41 @@ import type { Check } from '@incus/api/values/value-checks.js';
 import { bgpPeerRule, checkBgpPeers } from '../config/bgp-peers.js';
 import { parseCidr } from '../addresses/ip-address.js';
 import { parseRange } from '../config/network-rules.js';
+import { admin, type KeyRules } from '@incus/api/values/key-rules.js';
 
 type Config = Readonly<Record<string, string>>;
-type Rules = Readonly<Record<string, Check>>;
 
 /** Networks that are an interface of the host, which instances share or get. */
 export type ParentNetworkType = 'physical' | 'macvlan' | 'sriov';
 
-const PARENT: Rules = { mtu: is.optional(is.isMtu), parent: is.required(is.isInterfaceName), vlan: is.optional(is.isVlan) };
+const PARENT: KeyRules = {
+  mtu: admin(is.optional(is.isMtu)),
+  parent: admin(is.required(is.isInterfaceName)),
+  vlan: admin(is.optional(is.isVlan)),
+};
 
 /** The keys of these networks, except those that contain a name of the user's choice. */
-export const PARENT_RULES: Readonly<Record<ParentNetworkType, Rules>> = {
-  macvlan: { ...PARENT, gvrp: is.optional(is.isBool) },
+export const PARENT_RULES: Readonly<Record<ParentNetworkType, KeyRules>> = {
+  macvlan: { ...PARENT, gvrp: admin(is.optional(is.isBool)) },
   sriov: PARENT,
   physical: {
     ...PARENT,
-    gvrp: is.optional(is.isBool),
-    'dns.nameservers': is.optional(is.listOf(is.isIp)),
-    'ipv4.gateway': is.optional(is.isIpv4Cidr),
-    'ipv4.gateway.hwaddr': is.optional(is.isMac),
-    'ipv4.ovn.ranges': is.optional(is.listOf(is.isIpv4Range)),
-    'ipv4.routes': is.optional(is.listOf(is.isIpv4Network)),
-    'ipv4.routes.anycast': is.optional(is.isBool),
-    'ipv6.gateway': is.optional(is.isIpv6Cidr),
-    'ipv6.gateway.hwaddr': is.optional(is.isMac),
-    'ipv6.ovn.ranges': is.optional(is.listOf(is.isIpv6Range)),
-    'ipv6.routes': is.optional(is.listOf(is.isIpv6Network)),
-    'ipv6.routes.anycast': is.optional(is.isBool),
-    'ovn.ingress_mode': is.optional(is.oneOf('l2proxy', 'routed')),
+    gvrp: admin(is.optional(is.isBool)),
+    'dns.nameservers': admin(is.optional(is.listOf(is.isIp))),
+    'ipv4.gateway': admin(is.optional(is.isIpv4Cidr)),
+    'ipv4.gateway.hwaddr': admin(is.optional(is.isMac)),
+    'ipv4.ovn.ranges': admin(is.optional(is.listOf(is.isIpv4Range))),
+    'ipv4.routes': admin(is.optional(is.listOf(is.isIpv4Network))),
+    'ipv4.routes.anycast': admin(is.optional(is.isBool)),
+    'ipv6.gateway': admin(is.optional(is.isIpv6Cidr)),
+    'ipv6.gateway.hwaddr': admin(is.optional(is.isMac)),
+    'ipv6.ovn.ranges': admin(is.optional(is.listOf(is.isIpv6Range))),
+    'ipv6.routes': admin(is.optional(is.listOf(is.isIpv6Network))),
+    'ipv6.routes.anycast': admin(is.optional(is.isBool)),
+    'ovn.ingress_mode': admin(is.optional(is.oneOf('l2proxy', 'routed'))),
     // Incus writes these keys, so networks that were taken over may have them.
-    'volatile.last_state.created': is.optional(is.isBool),
-    'volatile.last_state.mtu': is.optional(is.isMtu),
+    'volatile.last_state.created': admin(is.optional(is.isBool)),
+    'volatile.last_state.mtu': admin(is.optional(is.isMtu)),
   },
 };
 

@@ -3,7 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
-import { anything, oneLine, oneOf, optional } from '@incus/api/values/value-checks.js';
+import { oneOf, optional } from '@incus/api/values/value-checks.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf } from '../../host/disks/block-device.js';
 import { STAGING } from '../layout/volume-layout.js';
@@ -12,6 +12,8 @@ import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { unmountPlace } from './mounted-places.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { type Rules, settingOf, tooSmall } from '../config/volume-config.js';
+import { safe } from '@incus/api/values/key-rules.js';
+import { GUARDED_VOLUME_RULES } from '@incus/api/values/volume-guards.js';
 
 /** File systems on block devices: logical volumes, ZFS volumes and RBD images. */
 
@@ -19,9 +21,9 @@ const FILE_SYSTEMS = ['ext4', 'xfs', 'btrfs'] as const;
 export type FileSystem = (typeof FILE_SYSTEMS)[number];
 
 export const FILE_SYSTEM_RULES: Rules = {
-  'block.create_options': oneLine,
-  'block.filesystem': optional(oneOf(...FILE_SYSTEMS)),
-  'block.mount_options': anything,
+  'block.create_options': GUARDED_VOLUME_RULES['block.create_options'],
+  'block.filesystem': safe(optional(oneOf(...FILE_SYSTEMS))),
+  'block.mount_options': GUARDED_VOLUME_RULES['block.mount_options'],
 };
 
 export const FILE_SYSTEM_TEXTS: KeyTexts = {

@@ -6,6 +6,7 @@ import { TreeDriver } from '../tree-driver/tree.driver.js';
 import { TreeCopier } from '../trees/tree-copy.js';
 import { BtrfsBackEnd } from './btrfs-back-end.js';
 import { BtrfsStreams } from './btrfs-streams.js';
+import { admin, safe } from '@incus/api/values/key-rules.js';
 
 /**
  * Pools on btrfs. A volume is a subvolume, and a snapshot is a read-only one. An image is unpacked once into a read-only subvolume, and
@@ -15,7 +16,7 @@ export const BTRFS: StorageDriverDefinition = {
   name: 'btrfs',
   remote: false,
   poolKeys: {
-    rules: { size: optional(isSize), 'btrfs.create_options': oneLine, 'btrfs.mount_options': anything },
+    rules: { size: admin(optional(isSize)), 'btrfs.create_options': admin(oneLine), 'btrfs.mount_options': admin(anything) },
     texts: {
       'btrfs.create_options': ['Arguments for `mkfs.btrfs` when the pool is created on a loop file or disk, separated by spaces.'],
       'btrfs.mount_options': ['Options with which the file system is mounted.', '`user_subvol_rm_allowed`'],
@@ -23,8 +24,10 @@ export const BTRFS: StorageDriverDefinition = {
   },
   volumeKeys: {
     rules: {
-      'btrfs.compression': optional((value) =>
-        /^(none|no|lzo|(zlib|zstd)(:\d{1,2})?)$/.test(value) ? undefined : `Unsupported compression algorithm ${JSON.stringify(value)}`,
+      'btrfs.compression': safe(
+        optional((value) =>
+          /^(none|no|lzo|(zlib|zstd)(:\d{1,2})?)$/.test(value) ? undefined : `Unsupported compression algorithm ${JSON.stringify(value)}`,
+        ),
       ),
     },
     texts: {

@@ -2,6 +2,7 @@ import { anything, type Check, isBool, isUint32, optional } from '@incus/api/val
 import { cephName } from '../ceph/ceph-keys.js';
 import type { Config } from '../contract/specs.js';
 import type { DriverKeys } from '../driver.js';
+import { admin } from '@incus/api/values/key-rules.js';
 
 /** A directory in a CephFS file system. */
 export interface CephfsPlace {
@@ -32,16 +33,16 @@ export const CREATION_KEYS = ['cephfs.create_missing', 'cephfs.osd_pg_num', 'cep
 
 export const CEPHFS_POOL_KEYS: DriverKeys = {
   rules: {
-    source: optional(cephfsPlace),
-    'cephfs.cluster_name': cephName,
-    'cephfs.create_missing': optional(isBool),
-    'cephfs.data_pool': cephName,
-    'cephfs.fscache': optional(isBool),
-    'cephfs.meta_pool': cephName,
-    'cephfs.osd_pg_num': optional(isUint32),
-    'cephfs.path': optional(cephfsPlace),
-    'cephfs.user.name': cephName,
-    'volatile.pool.pristine': anything,
+    source: admin(optional(cephfsPlace)),
+    'cephfs.cluster_name': admin(cephName),
+    'cephfs.create_missing': admin(optional(isBool)),
+    'cephfs.data_pool': admin(cephName),
+    'cephfs.fscache': admin(optional(isBool)),
+    'cephfs.meta_pool': admin(cephName),
+    'cephfs.osd_pg_num': admin(optional(isUint32)),
+    'cephfs.path': admin(optional(cephfsPlace)),
+    'cephfs.user.name': admin(cephName),
+    'volatile.pool.pristine': admin(anything),
   },
   texts: {
     source: ['The file system, or an empty directory in it: `FILESYSTEM/PATH`. The directory is created if it is missing.'],

@@ -3,6 +3,7 @@ import { cephName } from '../ceph/ceph-keys.js';
 import { POOL_RULES } from '../config/volume-config.js';
 import type { Config } from '../contract/specs.js';
 import type { DriverKeys } from '../driver.js';
+import { admin } from '@incus/api/values/key-rules.js';
 
 export const CLUSTER = 'cephobject.cluster_name';
 export const USER = 'cephobject.user.name';
@@ -27,12 +28,12 @@ const WITHOUT_EFFECT = Object.keys(POOL_RULES).filter((key) => key !== 'volume.s
 
 export const POOL_KEYS: DriverKeys = {
   rules: {
-    [CLUSTER]: cephName,
-    [USER]: cephName,
-    [ENDPOINT]: optional(isEndpoint),
-    [CERTIFICATE]: optional(isAbsolutePath),
-    [PREFIX]: optional(isPrefix),
-    [PRISTINE]: optional(isBool),
+    [CLUSTER]: admin(cephName),
+    [USER]: admin(cephName),
+    [ENDPOINT]: admin(optional(isEndpoint)),
+    [CERTIFICATE]: admin(optional(isAbsolutePath)),
+    [PREFIX]: admin(optional(isPrefix)),
+    [PRISTINE]: admin(optional(isBool)),
   },
   texts: {
     ...Object.fromEntries(WITHOUT_EFFECT.map((key) => [key, undefined])),

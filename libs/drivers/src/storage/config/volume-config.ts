@@ -3,38 +3,39 @@ import { expiryError } from '@incus/api/values/expiry.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { octalMode } from '@incus/api/values/file-mode.js';
-import { anything, isBool, isInt64, isSize, optional, type Check } from '@incus/api/values/value-checks.js';
+import { anything, isBool, isInt64, isSize, optional } from '@incus/api/values/value-checks.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import type { Config, PoolSpec, VolumeContent, VolumeSpec, VolumeType } from '../contract/specs.js';
 import { BACKUP_RULES, BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
+import { admin, type KeyRules, safe } from '@incus/api/values/key-rules.js';
 
 /** Configuration keys that every storage driver has, and how a driver's own are checked beside them. */
-export type Rules = Readonly<Record<string, Check>>;
+export type Rules = KeyRules;
 
 const SCHEDULE_ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly', '@annually', '@yearly'];
 
 const SNAPSHOT_RULES: Rules = {
-  size: optional(isSize),
-  'snapshots.expiry': expiryError,
-  'snapshots.expiry.manual': expiryError,
-  'snapshots.schedule': optional((value) => scheduleError(value, SCHEDULE_ALIASES)),
-  'snapshots.pattern': anything,
+  size: safe(optional(isSize)),
+  'snapshots.expiry': safe(expiryError),
+  'snapshots.expiry.manual': safe(expiryError),
+  'snapshots.schedule': safe(optional((value) => scheduleError(value, SCHEDULE_ALIASES))),
+  'snapshots.pattern': safe(anything),
 };
 
 /** Of custom volumes that hold files. */
 const CUSTOM_RULES: Rules = {
-  'security.shifted': optional(isBool),
-  'security.unmapped': optional(isBool),
-  'initial.uid': optional(isInt64),
-  'initial.gid': optional(isInt64),
-  'initial.mode': optional(octalMode),
+  'security.shifted': safe(optional(isBool)),
+  'security.unmapped': safe(optional(isBool)),
+  'initial.uid': safe(optional(isInt64)),
+  'initial.gid': safe(optional(isInt64)),
+  'initial.mode': safe(optional(octalMode)),
 };
 
 /** Of custom volumes that are disks. */
-const BLOCK_RULES: Rules = { 'security.shared': optional(isBool) };
+const BLOCK_RULES: Rules = { 'security.shared': safe(optional(isBool)) };
 
 export const BUCKET_RULES: Rules = {
-  size: optional(isSize),
+  size: safe(optional(isSize)),
   ...Object.fromEntries(BUCKET_BACKUP_KEYS.map((key) => [key, BACKUP_RULES[key]])),
 };
 
@@ -46,11 +47,11 @@ export const presets = (rules: Rules): Rules => Object.fromEntries(Object.entrie
 
 /** Of pools of every kind. */
 export const POOL_RULES: Rules = {
-  source: anything,
-  'source.wipe': optional(isBool),
-  'volatile.initial_source': anything,
-  'rsync.bwlimit': optional(isSize),
-  'rsync.compression': optional(isBool),
+  source: admin(anything),
+  'source.wipe': admin(optional(isBool)),
+  'volatile.initial_source': admin(anything),
+  'rsync.bwlimit': admin(optional(isSize)),
+  'rsync.compression': admin(optional(isBool)),
   ...presets(PRESET_RULES),
 };
 
@@ -79,10 +80,12 @@ function volumeRules(type: VolumeType, content: VolumeContent, driverRules: Rule
   const custom = { filesystem: CUSTOM_RULES, block: BLOCK_RULES, iso: {} }[content];
   return {
     ...SNAPSHOT_RULES,
-    ...(type === 'custom' ? { ...custom, ...BACKUP_RULES, dependent: optional(isBool) } : {}),
-    ...(type === 'virtual-machine' || content !== 'filesystem' ? {} : { 'volatile.idmap.last': anything, 'volatile.idmap.next': anything }),
-    ...(type === 'custom' && content === 'filesystem' ? { [COPIED_KEY]: optional(isBool) } : {}),
-    ...(type === 'image' ? { 'volatile.rootfs.size': optional(isInt64) } : {}),
+    ...(type === 'custom' ? { ...custom, ...BACKUP_RULES, dependent: safe(optional(isBool)) } : {}),
+    ...(type === 'virtual-machine' || content !== 'filesystem'
+      ? {}
+      : { 'volatile.idmap.last': safe(anything), 'volatile.idmap.next': safe(anything) }),
+    ...(type === 'custom' && content === 'filesystem' ? { [COPIED_KEY]: safe(optional(isBool)) } : {}),
+    ...(type === 'image' ? { 'volatile.rootfs.size': safe(optional(isInt64)) } : {}),
     ...driverRules,
   };
 }

@@ -4,6 +4,7 @@ import { TreeDriver } from '../tree-driver/tree.driver.js';
 import { DirBackEnd } from './dir-back-end.js';
 import { isShared, SHARED_KEY } from './shared-directory.js';
 import type { SpareOptions } from './spare-clones.js';
+import { admin } from '@incus/api/values/key-rules.js';
 
 /** Enough for the images that a small fleet launches in turn. The pause keeps copying out of a burst of launches. */
 const SPARES: SpareOptions = { countMax: 4, quietMs: 250 };
@@ -13,7 +14,7 @@ export const DIR: StorageDriverDefinition = {
   name: 'dir',
   remote: false,
   poolKeys: {
-    rules: { [SHARED_KEY]: optional(isBool) },
+    rules: { [SHARED_KEY]: admin(optional(isBool)) },
     texts: {
       [SHARED_KEY]: ['Declares that all members of the cluster share the directory, as on CephFS.', '`false`'],
       'source.wipe': undefined,

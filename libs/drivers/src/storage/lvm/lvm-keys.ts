@@ -1,16 +1,17 @@
 import { anything, isBool, isSize, isUint32, optional } from '@incus/api/values/value-checks.js';
 import { FILE_SYSTEM_RULES, FILE_SYSTEM_TEXTS } from '../block/file-systems.js';
 import type { DriverKeys } from '../driver.js';
+import { admin, safe } from '@incus/api/values/key-rules.js';
 
 export const LVM_POOL_KEYS: DriverKeys = {
   rules: {
-    size: optional(isSize),
-    'lvm.metadata_size': optional(isSize),
-    'lvm.thinpool_metadata_size': optional(isSize),
-    'lvm.thinpool_name': anything,
-    'lvm.use_thinpool': optional(isBool),
-    'lvm.vg.force_reuse': optional(isBool),
-    'lvm.vg_name': anything,
+    size: admin(optional(isSize)),
+    'lvm.metadata_size': admin(optional(isSize)),
+    'lvm.thinpool_metadata_size': admin(optional(isSize)),
+    'lvm.thinpool_name': admin(anything),
+    'lvm.use_thinpool': admin(optional(isBool)),
+    'lvm.vg.force_reuse': admin(optional(isBool)),
+    'lvm.vg_name': admin(anything),
   },
   texts: {
     'lvm.metadata_size': ['Size of the metadata area of a new physical volume.', 'chosen by LVM'],
@@ -25,8 +26,8 @@ export const LVM_POOL_KEYS: DriverKeys = {
 export const LVM_VOLUME_KEYS: DriverKeys = {
   rules: {
     ...FILE_SYSTEM_RULES,
-    'lvm.stripes': optional(isUint32),
-    'lvm.stripes.size': optional(isSize),
+    'lvm.stripes': safe(optional(isUint32)),
+    'lvm.stripes.size': safe(optional(isSize)),
   },
   texts: {
     ...FILE_SYSTEM_TEXTS,

@@ -2,12 +2,13 @@ import { anything, isBool, isSize, oneOf, optional } from '@incus/api/values/val
 import { notImplemented } from '@incus/base/fault.js';
 import type { DriverKeys } from '../driver.js';
 import { LVM_VOLUME_KEYS } from '../lvm/lvm-keys.js';
+import { admin, safe } from '@incus/api/values/key-rules.js';
 
 export const LVMCLUSTER_POOL_KEYS: DriverKeys = {
   rules: {
-    size: optional((value) => (value === 'max' ? undefined : isSize(value))),
-    'lvm.metadata_size': optional(isSize),
-    'lvm.vg_name': anything,
+    size: admin(optional((value) => (value === 'max' ? undefined : isSize(value)))),
+    'lvm.metadata_size': admin(optional(isSize)),
+    'lvm.vg_name': admin(anything),
   },
   texts: {
     size: ['Size that Incus recorded before the pool was migrated. It cannot be set: the pool grows with its volume group.'],
@@ -20,11 +21,13 @@ export const LVMCLUSTER_POOL_KEYS: DriverKeys = {
 export const LVMCLUSTER_VOLUME_KEYS: DriverKeys = {
   rules: {
     ...LVM_VOLUME_KEYS.rules,
-    'block.type': optional((value) => {
-      if (value === 'qcow2') throw notImplemented('qcow2 disks in lvmcluster pools');
-      return oneOf('raw', 'qcow2')(value);
-    }),
-    'lvmcluster.remove_snapshots': optional(isBool),
+    'block.type': safe(
+      optional((value) => {
+        if (value === 'qcow2') throw notImplemented('qcow2 disks in lvmcluster pools');
+        return oneOf('raw', 'qcow2')(value);
+      }),
+    ),
+    'lvmcluster.remove_snapshots': safe(optional(isBool)),
   },
   texts: {
     ...LVM_VOLUME_KEYS.texts,

@@ -2,20 +2,21 @@ import { anything, isBool, isUint32, optional } from '@incus/api/values/value-ch
 import { FILE_SYSTEM_RULES, FILE_SYSTEM_TEXTS } from '../block/file-systems.js';
 import { cephName } from '../ceph/ceph-keys.js';
 import type { DriverKeys } from '../driver.js';
+import { admin } from '@incus/api/values/key-rules.js';
 
 export const RBD_POOL_KEYS: DriverKeys = {
   rules: {
-    source: cephName,
-    'ceph.cluster_name': cephName,
-    'ceph.osd.data_pool_name': cephName,
-    'ceph.osd.force_reuse': optional(isBool),
-    'ceph.osd.pg_num': optional(isUint32),
-    'ceph.osd.pool_name': cephName,
-    'ceph.rbd.clone_copy': optional(isBool),
-    'ceph.rbd.du': optional(isBool),
-    'ceph.rbd.features': (value) => (/^[a-z, -]*$/.test(value) ? undefined : 'Name features of RBD, separated by commas'),
-    'ceph.user.name': cephName,
-    'volatile.pool.pristine': anything,
+    source: admin(cephName),
+    'ceph.cluster_name': admin(cephName),
+    'ceph.osd.data_pool_name': admin(cephName),
+    'ceph.osd.force_reuse': admin(optional(isBool)),
+    'ceph.osd.pg_num': admin(optional(isUint32)),
+    'ceph.osd.pool_name': admin(cephName),
+    'ceph.rbd.clone_copy': admin(optional(isBool)),
+    'ceph.rbd.du': admin(optional(isBool)),
+    'ceph.rbd.features': admin((value) => (/^[a-z, -]*$/.test(value) ? undefined : 'Name features of RBD, separated by commas')),
+    'ceph.user.name': admin(cephName),
+    'volatile.pool.pristine': admin(anything),
   },
   texts: {
     source: ['Name of the OSD pool. It is created if it is missing.', 'name of the pool'],

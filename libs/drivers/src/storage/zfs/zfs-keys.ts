@@ -2,6 +2,8 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import { anything, type Check, isBool, isSize, optional } from '@incus/api/values/value-checks.js';
 import { FILE_SYSTEM_RULES, FILE_SYSTEM_TEXTS } from '../block/file-systems.js';
 import type { DriverKeys } from '../driver.js';
+import { GUARDED_VOLUME_RULES } from '@incus/api/values/volume-guards.js';
+import { admin, safe } from '@incus/api/values/key-rules.js';
 
 const MIN_BLOCK_BYTES = 512;
 const MAX_BLOCK_BYTES = 16 * 1024 ** 2;
@@ -16,10 +18,10 @@ const isBlockSize: Check = (value) => {
 
 export const ZFS_POOL_KEYS: DriverKeys = {
   rules: {
-    size: optional(isSize),
-    'zfs.clone_copy': optional((value) => (value === 'rebase' ? undefined : isBool(value))),
-    'zfs.export': optional(isBool),
-    'zfs.pool_name': anything,
+    size: admin(optional(isSize)),
+    'zfs.clone_copy': admin(optional((value) => (value === 'rebase' ? undefined : isBool(value)))),
+    'zfs.export': admin(optional(isBool)),
+    'zfs.pool_name': admin(anything),
   },
   texts: {
     'zfs.clone_copy': ['Copies share what they have in common with their source. `false` makes whole ones.', '`true`'],
@@ -31,12 +33,12 @@ export const ZFS_POOL_KEYS: DriverKeys = {
 export const ZFS_VOLUME_KEYS: DriverKeys = {
   rules: {
     ...FILE_SYSTEM_RULES,
-    'zfs.block_mode': optional(isBool),
-    'zfs.blocksize': optional(isSize, isBlockSize),
-    'zfs.delegate': optional(isBool),
-    'zfs.remove_snapshots': optional(isBool),
-    'zfs.reserve_space': optional(isBool),
-    'zfs.use_refquota': optional(isBool),
+    'zfs.block_mode': safe(optional(isBool)),
+    'zfs.blocksize': safe(optional(isSize, isBlockSize)),
+    'zfs.delegate': GUARDED_VOLUME_RULES['zfs.delegate'],
+    'zfs.remove_snapshots': safe(optional(isBool)),
+    'zfs.reserve_space': safe(optional(isBool)),
+    'zfs.use_refquota': safe(optional(isBool)),
   },
   texts: {
     ...FILE_SYSTEM_TEXTS,
