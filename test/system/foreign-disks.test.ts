@@ -92,8 +92,8 @@ test('a project with a disk limit takes no larger upload, and no small archive t
   shell(
     'head -c 8M /dev/zero | tr "\\0" x >rootfs.img; tar -czf small.tar.gz metadata.yaml rootfs.img; tar -cf large.tar metadata.yaml rootfs.img',
   );
-  expect(refusal(`image import ${folder}/large.tar --project tight`)).toContain('exceeding quota');
-  expect(refusal(`image import ${folder}/small.tar.gz --project tight`)).toContain('disk limit');
+  expect(refusal(`image import ${folder}/large.tar --project tight`)).toContain('limits.disk');
+  expect(refusal(`image import ${folder}/small.tar.gz --project tight`)).toContain('limits.disk');
 });
 
 test('a restricted project downloads no disk without a list of image servers', async () => {

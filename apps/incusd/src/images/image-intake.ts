@@ -3,7 +3,6 @@ import { conflict } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { imageAliasNameError, requireName } from '@incus/api/values/names.js';
 import type { ImageAlias } from '@incus/api/images/image.js';
-import { imageBudgetOf } from '@incus/db/repositories/projects/project-contents.repository.js';
 import { findImageAlias, insertImageAlias } from '@incus/db/repositories/images/images-aliases.repository.js';
 import { countImageRecords, findImage, insertImage, type NewImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
@@ -19,10 +18,13 @@ import { announceAlias } from './image-aliases.service.js';
 import { ImageFileStore, type IncomingFiles } from './image-files.js';
 import { type Actor, announce } from './image-events.js';
 import { ImageReplication } from './image-replication.js';
+import { type DiskClaim, DiskClaims } from '../storage/core/disk-claims.js';
 
 /** An image that is completely here and wants to become one of the project's. */
 export interface IncomingImage extends Omit<NewImage, 'project' | 'member' | 'uploadedAt'> {
   readonly files: IncomingFiles;
+  /** From {@link ImageIntake.claim}. It has counted the files while they arrived, and ends when the record counts them. */
+  readonly claim: DiskClaim;
   readonly aliases: readonly ImageAlias[];
   /** What to say when the project has this image already. */
   readonly duplicateText: string;
@@ -39,7 +41,13 @@ export class ImageIntake {
     @Inject(ImageReplication) private readonly replication: ImageReplication,
     @MemberNameOf private readonly memberName: MemberName,
     @PeersOf private readonly peers: Peers,
+    @Inject(DiskClaims) private readonly claims: DiskClaims,
   ) {}
+
+  /** The first step of every way. The caller releases the claim at its end. */
+  claim(actor: Actor): DiskClaim {
+    return this.claims.open(actor.project);
+  }
 
   /** @throws Fault `conflict` when the project has the image, or one of the aliases. */
   async add(actor: Actor, image: IncomingImage, operation: Operation | undefined, signal?: AbortSignal): Promise<void> {
@@ -50,13 +58,13 @@ export class ImageIntake {
     if (image.type === 'container' && image.files.rootfsPath !== undefined) await detectPacking(image.files.rootfsPath);
     // An image for an instance is unpacked next, with the same checks.
     if (image.type === 'virtual-machine' && image.cached !== true && image.isPublished !== true) {
-      const bytesMax = await this.store.read((view) => imageBudgetOf(view, actor.project));
-      await this.files.inBuildFolder((folder) => checkImageDisks(image.files, { folder, bytesMax, signal }));
+      await this.files.inBuildFolder((folder) => checkImageDisks(image.files, { folder, room: image.claim, signal }));
     }
     const { gate } = this.peers;
     if (image.type === 'virtual-machine' && !gate.has('imageDisks') && (await furtherDisksOf(image.files)).length > 0)
       gate.require('imageDisks', 'import an image with several disks');
     await this.files.exclusive(image.fingerprint, () => Undo.run((undo) => this.addExclusively(actor, image, undo)));
+    image.claim.release();
     // An instance does not wait for copies that it does not need.
     const copies = this.replication.spread(image.fingerprint);
     if (image.cached !== true) await copies;

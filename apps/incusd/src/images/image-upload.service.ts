@@ -3,10 +3,9 @@ import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { isUnsetTimestamp } from '@incus/api/values/time.js';
-import { imageBudgetOf } from '@incus/db/repositories/projects/project-contents.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type ReceivedImage, receiveImage } from '@incus/drivers/image/packing/image-upload.js';
+import { type ReceivedImage, receiveImage, type UploadOptions } from '@incus/drivers/image/packing/image-upload.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
@@ -16,9 +15,17 @@ import { ImageIntake } from './image-intake.js';
 import { ImageTokens, type PushedImage } from './image-tokens.js';
 import { describeImage, describeImageOrDisk } from './received-image.js';
 import type { UploadHeaders } from './upload-headers.js';
+import type { DiskClaim } from '../storage/core/disk-claims.js';
 
 /** What came in, or why it is no image: clients learn that from the operation. */
 type Received = { readonly image: ReceivedImage } | { readonly refusal: Fault };
+
+interface Upload {
+  readonly headers: UploadHeaders;
+  readonly received: Received;
+  readonly pushed: PushedImage | undefined;
+  readonly claim: DiskClaim;
+}
 
 /** `POST /1.0/images` with an image as its body. */
 @Injectable()
@@ -47,11 +54,16 @@ export class ImageUploadService {
    */
   async receive(caller: Caller, headers: UploadHeaders, body: Readable, pushed: PushedImage | undefined): Promise<Operation> {
     await this.store.read((view) => getProject(view, caller.project));
-    const bytesMax = await this.store.read((view) => imageBudgetOf(view, caller.project));
-    const options = { contentType: headers.contentType, stagingFolder: this.files.folder, ...(bytesMax === undefined ? {} : { bytesMax }) };
-    const received = await this.files.use(() => receiveOrRefuse(body, options));
-    const discard = (): Promise<void> => ('image' in received ? this.files.removeBuildFolder(received.image.folder) : Promise.resolve());
+    const claim = this.intake.claim(caller);
+    const options = { contentType: headers.contentType, stagingFolder: this.files.folder, room: claim };
+    let folder: string | undefined;
+    const discard = async (): Promise<void> => {
+      claim.release();
+      if (folder !== undefined) await this.files.removeBuildFolder(folder);
+    };
     try {
+      const received = await this.files.use(() => receiveOrRefuse(body, options));
+      folder = 'image' in received ? received.image.folder : undefined;
       return this.operations.begin(caller, {
         description: 'Downloading image',
         project: caller.project,
@@ -60,7 +72,7 @@ export class ImageUploadService {
         ...(pushed === undefined ? {} : { metadata: { secret: randomBytes(32).toString('hex') } }),
         run: async (operation, signal) => {
           try {
-            await this.takeIn(caller, { headers, received, pushed }, operation, signal);
+            await this.takeIn(caller, { headers, received, pushed, claim }, operation, signal);
           } finally {
             await discard();
           }
@@ -72,21 +84,15 @@ export class ImageUploadService {
     }
   }
 
-  private async takeIn(
-    caller: Caller,
-    upload: { readonly headers: UploadHeaders; readonly received: Received; readonly pushed: PushedImage | undefined },
-    operation: Operation,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { headers, received, pushed } = upload;
+  private async takeIn(caller: Caller, upload: Upload, operation: Operation, signal: AbortSignal): Promise<void> {
+    const { headers, received, pushed, claim } = upload;
     if ('refusal' in received) throw received.refusal;
     const { image } = received;
     if (headers.fingerprint !== '' && headers.fingerprint !== image.fingerprint) {
       throw invalid(`fingerprints don't match, got ${image.fingerprint} expected ${headers.fingerprint}`);
     }
     const filename = image.kind === 'unified' ? headers.filename : image.filename;
-    const bytesMax = await this.store.read((view) => imageBudgetOf(view, caller.project));
-    const options = { filename, bytesMax, architecture: headers.properties['architecture'] ?? '' };
+    const options = { filename, room: claim, architecture: headers.properties['architecture'] ?? '' };
     // The secret of a push is for one fingerprint, which a conversion would change.
     const described = await (pushed === undefined
       ? this.files.use(() => describeImageOrDisk(image, options, operation, signal))
@@ -96,6 +102,7 @@ export class ImageUploadService {
       caller,
       {
         ...described,
+        claim,
         filename,
         public: pushed?.public ?? headers.public,
         autoUpdate: false,
@@ -117,11 +124,12 @@ const expiryOf = ({ expiresAt }: PushedImage): string | undefined => (isUnsetTim
  * A body that arrived in full but is no image is the operation's failure; one that did not arrive is the request's. What
  * is refused is read to its end all the same: the client wants to finish before it listens.
  */
-async function receiveOrRefuse(body: Readable, options: Parameters<typeof receiveImage>[1]): Promise<Received> {
+async function receiveOrRefuse(body: Readable, options: UploadOptions & { readonly room: DiskClaim }): Promise<Received> {
   try {
     return { image: await receiveImage(body, options) };
   } catch (error) {
     if (!(error instanceof Fault) || error.kind !== 'invalid') throw error;
+    options.room.release();
     for await (const chunk of body.iterator({ destroyOnReturn: false })) void chunk;
     return { refusal: error };
   }

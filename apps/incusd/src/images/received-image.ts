@@ -34,7 +34,7 @@ export async function describeImage(image: ReceivedImage, signal: AbortSignal): 
 /** As {@link describeImage}. A foreign disk becomes a VM image first, with a new fingerprint; the operation gets `notes` for the user. */
 export async function describeImageOrDisk(
   received: ReceivedImage,
-  options: Pick<ForeignOptions, 'filename' | 'architecture' | 'bytesMax'>,
+  options: Pick<ForeignOptions, 'filename' | 'architecture' | 'room'>,
   operation: Operation | undefined,
   signal: AbortSignal,
 ): Promise<DescribedImage> {

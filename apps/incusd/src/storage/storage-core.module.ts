@@ -10,9 +10,11 @@ import { DaemonFolders } from './core/daemon-folders.js';
 import { Migrations } from './migration/migrations.js';
 import { SnapshotScheduler } from './snapshots/snapshot-scheduler.js';
 import { Snapshots } from './snapshots/snapshots.js';
+import { DiskClaims } from './core/disk-claims.js';
 
 const shared = [
   DaemonFolders,
+  DiskClaims,
   ExportFiles,
   Exports,
   StreamedExports,

@@ -1,4 +1,4 @@
-import { invalid, messageOf } from '@incus/base/fault.js';
+import { type Fault, invalid, messageOf } from '@incus/base/fault.js';
 
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import { isCpuTopology } from '../values/cpu-topology.js';
@@ -43,6 +43,8 @@ export interface ProjectContents extends CountedObjects {
   readonly project: { readonly name: string; readonly config: ConfigMap };
   /** Its own; those of the default project are judged where they are used. */
   readonly profiles: readonly CountedProfile[];
+  /** Bytes of its images and exports, which lie in no pool. Only for a project with `limits.disk`. */
+  readonly files?: { readonly images: number; readonly backups: number } | undefined;
 }
 
 /** Limits of what instances and volumes may use together. Each pool can have one of its own besides. */
@@ -144,7 +146,9 @@ const sum = (shares: readonly Share[], key: string, unset: Unset): number =>
   shares.reduce((used, share) => used + amountOf(key, share, unset), 0);
 
 const total = (contents: ProjectContents, key: string, unset: Unset): number =>
-  sum(sharesOf(contents, key, contents.project.name), key, unset);
+  sum(sharesOf(contents, key, contents.project.name), key, unset) + (key === 'limits.disk' ? fileBytes(contents) : 0);
+
+const fileBytes = ({ files }: ProjectContents): number => (files === undefined ? 0 : files.images + files.backups);
 
 /** Incus does not count buckets, so a project that was taken over may have some without a size. They must not block its other objects. */
 const withSizedBuckets = (contents: ProjectContents): ProjectContents => ({
@@ -169,6 +173,12 @@ const limitOf = (config: ConfigMap, key: string): number => {
   return value === '' ? UNLIMITED : amount(key, value, 'the project');
 };
 
+const reachedText = ({ name, config }: ProjectContents['project'], key: string): string =>
+  `Reached maximum aggregate value ${quote(config[key] ?? '')} for ${quote(key)} in project ${quote(name)}`;
+
+const filesText = (contents: ProjectContents): string =>
+  fileBytes(contents) === 0 ? '' : `, of which images and backups take ${formatByteSizeIec(fileBytes(contents), 1)}`;
+
 /**
  * Whether a project keeps its limits, with what it is about to hold.
  * @param change The objects that change. A sum that is above its limit already may stay there, but not grow.
@@ -189,7 +199,7 @@ export function checkLimits(contents: ProjectContents, change?: { readonly befor
     const after = sharesOf(change?.after ?? contents, key, name);
     requirePositive(key, after, before);
     if (isAbove && sum(after, key, 'skip') > sum(before, key, 'skip'))
-      throw invalid(`Reached maximum aggregate value ${quote(config[key] ?? '')} for ${quote(key)} in project ${quote(name)}`);
+      throw invalid(`${reachedText(contents.project, key)}${key === 'limits.disk' ? filesText(contents) : ''}`);
   }
 }
 
@@ -238,12 +248,19 @@ export function projectResources(contents: ProjectContents, networks: number): R
     ['instances', counted('limits.instances', contents.instances.length)],
     ['networks', counted('limits.networks', networks)],
     ...pools,
+    // Parts of `disk`. Clients show them like pools, whose names have no space.
+    ...Object.entries(contents.files ?? {}).map(([kind, bytes]) => [`disk.stored ${kind}`, counted('limits.disk', bytes)] as const),
   ];
   return Object.fromEntries([...all].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** How large an image may be that is added to a project, in bytes; undefined: as large as it likes. */
-export function imageBudget(contents: ProjectContents): number | undefined {
+/** What `limits.disk` leaves for images, exports and uploads. Undefined: no limit. */
+export function diskBytesLeft(contents: ProjectContents): number | undefined {
   const limit = limitOf(contents.project.config, 'limits.disk');
-  return limit < 0 ? undefined : Math.max(0, limit - total(withSizedBuckets(contents), 'limits.disk', 'refuse'));
+  return limit < 0 ? undefined : Math.max(0, limit - total(contents, 'limits.disk', 'skip'));
 }
+
+export const noRoomForFiles = (project: ProjectContents['project'], bytesLeft: number): Fault =>
+  invalid(
+    `${reachedText(project, 'limits.disk')}: the files need more than the ${formatByteSizeIec(bytesLeft, 1)} that are left. Delete images or backups, or raise the limit`,
+  );

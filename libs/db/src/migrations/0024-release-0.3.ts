@@ -22,6 +22,9 @@ export const migration: Migration = {
   CREATE INDEX backup_series_storage_bucket_id_idx ON backup_series (storage_bucket_id);
   ALTER TABLE backup_jobs ADD COLUMN storage_bucket_id INTEGER REFERENCES storage_buckets (id) ON DELETE CASCADE;
   CREATE INDEX backup_jobs_storage_bucket_id_idx ON backup_jobs (storage_bucket_id);
+  ALTER TABLE instances_backups ADD COLUMN size INTEGER;
+  ALTER TABLE storage_volumes_backups ADD COLUMN size INTEGER;
+  ALTER TABLE storage_buckets_backups ADD COLUMN size INTEGER;
   CREATE TABLE backup_records (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, repository_id INTEGER NOT NULL, backup TEXT NOT NULL,
     subject TEXT NOT NULL, created_at DATETIME NOT NULL, FOREIGN KEY (repository_id) REFERENCES backup_repositories (id) ON DELETE CASCADE);
   CREATE INDEX backup_records_repository_id_idx ON backup_records (repository_id, backup);

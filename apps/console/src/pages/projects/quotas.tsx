@@ -19,6 +19,8 @@ const LABELS: Readonly<Record<string, string>> = {
   processes: 'Processes',
   networks: 'Networks',
   disk: 'Disk',
+  'disk.stored images': 'Disk for images',
+  'disk.stored backups': 'Disk for exports',
 };
 
 function rowsOf({ resources }: ProjectState) {

@@ -20,7 +20,7 @@ export class DirectServer implements RemoteServer {
     return Promise.resolve(undefined);
   }
 
-  async receive(_fingerprint: string, { stagingFolder, onProgress, signal, bytesMax }: ReceiveOptions): Promise<ReceivedImage> {
+  async receive(_fingerprint: string, { stagingFolder, onProgress, signal, room }: ReceiveOptions): Promise<ReceivedImage> {
     let total: number | undefined;
     const chunks = download(this.web, this.place.server, { signal, onTotal: (bytes) => (total = bytes) });
     const counted = async function* (): AsyncGenerator<Buffer> {
@@ -33,7 +33,7 @@ export class DirectServer implements RemoteServer {
     };
     const readable = Readable.from(counted(), { objectMode: false });
     try {
-      return await receiveImage(readable, { contentType: undefined, stagingFolder, signal, bytesMax });
+      return await receiveImage(readable, { contentType: undefined, stagingFolder, signal, room });
     } catch (error) {
       throw remoteFault(`Unable to fetch "${this.place.server}"`, error);
     } finally {

@@ -18,7 +18,6 @@ import {
   redescribeImage,
   updateImageOrigin,
 } from '@incus/db/repositories/images/images.repository.js';
-import { imageBudgetOf } from '@incus/db/repositories/projects/project-contents.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
@@ -221,20 +220,27 @@ export class ImageDownloads {
     const origin = originOf(wanted, expected);
     // A foreign disk gets a different one.
     let fingerprint = expected;
-    const bytesMax = await this.store.read((view) => imageBudgetOf(view, actor.project));
-    if (bytesMax !== undefined && info !== undefined && info.size > bytesMax)
-      throw new Fault('forbidden', `Remote image with size ${info.size} exceeds allowed bugdget of ${bytesMax}`);
-    operation?.allowCancel(true);
-    const stagingFolder = this.files.folder;
-    const received = await this.files.use(() =>
-      server.receive(expected, { stagingFolder, onProgress: downloadProgress(operation), signal, bytesMax }),
-    );
+    const room = this.intake.claim(actor);
+    const receive = async (): Promise<ReceivedImage> => {
+      const { bytesLeft = Infinity } = room;
+      if (info !== undefined && info.size > bytesLeft)
+        throw new Fault(
+          'forbidden',
+          `Remote image with size ${info.size} exceeds allowed bugdget of ${bytesLeft}, which limits.disk leaves`,
+        );
+      operation?.allowCancel(true);
+      return server.receive(expected, { stagingFolder: this.files.folder, onProgress: downloadProgress(operation), signal, room });
+    };
+    const received = await this.files.use(receive).catch((error: unknown) => {
+      room.release();
+      throw error;
+    });
     try {
       operation?.allowCancel(false);
       signal.throwIfAborted();
       const differs = expected !== '' && received.fingerprint !== expected;
       if (differs && !(await mayDiffer(wanted.place, info, received, signal))) throw mismatch(received.fingerprint, expected);
-      const options = { filename: fileNameOf(wanted.place.server), architecture: wanted.architecture ?? '', bytesMax };
+      const options = { filename: fileNameOf(wanted.place.server), architecture: wanted.architecture ?? '', room };
       const described =
         info === undefined
           ? { filename: '', ...(await this.files.use(() => describeImageOrDisk(received, options, operation, signal))) }
@@ -253,6 +259,7 @@ export class ImageDownloads {
         cached: wanted.forInstance,
         lastUsedAt,
         aliases: [],
+        claim: room,
         duplicateText: 'Image with same fingerprint already exists',
       };
       await this.intake.add(actor, image, undefined, signal);
@@ -261,7 +268,7 @@ export class ImageDownloads {
       const isThere = error instanceof Fault && error.kind === 'conflict' && (await this.isHere(actor, fingerprint));
       if (!isThere) throw error;
     } finally {
-      await this.files.removeBuildFolder(received.folder);
+      await this.files.removeBuildFolder(received.folder).finally(() => room.release());
     }
     return { image: await this.store.read((view) => getImage(view, { project: actor.project }, fingerprint)), isNew: true };
   }

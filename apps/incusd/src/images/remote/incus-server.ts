@@ -53,7 +53,7 @@ export class IncusServer implements RemoteServer {
     return this.place.secret === '' ? [(await this.find(name, type, signal)).architecture] : undefined;
   }
 
-  async receive(fingerprint: string, { stagingFolder, onProgress, signal, bytesMax }: ReceiveOptions): Promise<ReceivedImage> {
+  async receive(fingerprint: string, { stagingFolder, onProgress, signal, room }: ReceiveOptions): Promise<ReceivedImage> {
     const url = path`/1.0/images/${fingerprint}/export`;
     try {
       const reply = await this.client.stream('GET', url, { query: this.secret(), signal });
@@ -73,7 +73,7 @@ export class IncusServer implements RemoteServer {
       };
       const readable = Readable.from(counted(), { objectMode: false });
       try {
-        return await receiveImage(readable, { contentType, stagingFolder, signal, bytesMax });
+        return await receiveImage(readable, { contentType, stagingFolder, signal, room });
       } finally {
         readable.destroy();
       }

@@ -3,6 +3,7 @@ import { StatusFault } from '@incus/client/web/download.js';
 import type { RemoteImageInfo } from '@incus/api/images/image.schema.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
+import type { DiskRoom } from '@incus/drivers/image/archive/disk-room.js';
 
 /** Where images come from, as requests and the database name it. */
 export interface RemotePlace {
@@ -22,8 +23,7 @@ export interface ReceiveOptions {
   readonly stagingFolder: string;
   readonly onProgress: OnProgress;
   readonly signal: AbortSignal;
-  /** Most bytes of all files together; undefined: no limit. */
-  readonly bytesMax: number | undefined;
+  readonly room: DiskRoom;
 }
 
 /** @param part What comes now: `metadata` or `rootfs`; empty for all of it. @param total Undefined: the server does not say. */

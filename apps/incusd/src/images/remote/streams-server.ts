@@ -37,7 +37,7 @@ export class StreamsServer implements RemoteServer {
   }
 
   /** The image that {@link find} has returned. */
-  async receive(_fingerprint: string, { stagingFolder, onProgress, signal, bytesMax }: ReceiveOptions): Promise<ReceivedImage> {
+  async receive(_fingerprint: string, { stagingFolder, onProgress, signal, room }: ReceiveOptions): Promise<ReceivedImage> {
     if (this.found === undefined) throw new Fault('internal', 'The image was not looked up');
     const { metadata, rootfs, image } = this.found;
     const part = (name: string, file: StreamFile): ImagePart => ({
@@ -52,7 +52,7 @@ export class StreamsServer implements RemoteServer {
           rootfs: rootfs === undefined ? undefined : part('rootfs', rootfs),
           rootfsPart: image.type === 'virtual-machine' ? 'rootfs.img' : 'rootfs',
         },
-        { stagingFolder, signal, bytesMax },
+        { stagingFolder, signal, room },
       );
     } catch (error) {
       throw remoteFault('Failed remote image download', error);

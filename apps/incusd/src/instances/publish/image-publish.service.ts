@@ -32,6 +32,8 @@ import { StoreOf } from '../../store.port.js';
 import { ImageFileStore } from '../../images/image-files.js';
 import { ImageIntake } from '../../images/image-intake.js';
 import { timeOfSeconds } from '../../images/image-render.js';
+import { countWritten } from '@incus/drivers/image/archive/disk-room.js';
+import type { DiskClaim } from '../../storage/core/disk-claims.js';
 
 /** Progress is announced at most this often, in milliseconds. */
 const PROGRESS_INTERVAL_MS = 1_000;
@@ -74,9 +76,11 @@ export class ImagePublishService {
     checkCompression(compression);
     // While the files are read, the instance must not start and the snapshot must not be deleted.
     await this.runtime.exclusive(instance.id, 'update', async () => {
-      await this.files.inBuildFolder((folder) =>
-        this.packExclusively(caller, post, { instance, snapshot: snapshot?.name, compression, folder }, operation, signal),
-      );
+      const claim = this.intake.claim(caller);
+      const work = { instance, snapshot: snapshot?.name, compression, claim };
+      await this.files
+        .inBuildFolder((folder) => this.packExclusively(caller, post, { ...work, folder }, operation, signal))
+        .finally(() => claim.release());
     });
   }
 
@@ -89,6 +93,7 @@ export class ImagePublishService {
       readonly snapshot: string | undefined;
       readonly compression: string;
       readonly folder: string;
+      readonly claim: DiskClaim;
     },
     operation: Operation,
     signal: AbortSignal,
@@ -105,10 +110,10 @@ export class ImagePublishService {
     const metadata = await this.metadataOf(volumePath, instance, post);
     const target = join(work.folder, 'image');
     const rootfsPath = post.format === 'split' ? `${target}.rootfs` : undefined;
-    const request = { volumePath, metadata, compression: work.compression, target, onProgress: progressOn(operation), signal };
-    const { fingerprint, sizeBytes } = await (rootfsPath === undefined
-      ? packImage(request)
-      : packSplitImage({ ...request, rootfsTarget: rootfsPath }));
+    const request = { volumePath, metadata, compression: work.compression, target, onProgress: progressOn(operation) };
+    const { fingerprint, sizeBytes } = await countWritten(work.claim, [target, `${target}.rootfs`], signal, (signal) =>
+      rootfsPath === undefined ? packImage({ ...request, signal }) : packSplitImage({ ...request, signal, rootfsTarget: rootfsPath }),
+    );
     await this.intake.add(
       caller,
       {
@@ -126,6 +131,7 @@ export class ImagePublishService {
         files: { metadataPath: target, rootfsPath },
         aliases: post.aliases ?? [],
         isPublished: true,
+        claim: work.claim,
         duplicateText: `The image already exists: ${fingerprint}`,
       },
       operation,

@@ -14,7 +14,7 @@ import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js
 
 const HOUR_MS = 3600 * 1000;
 
-/** Removes expired exports at the start and once an hour. */
+/** At the start and once an hour, removes expired exports and measures those of earlier releases. */
 @Injectable()
 export class ExportSweeper {
   private kinds: readonly ExportKind[] = [];
@@ -53,5 +53,9 @@ export class ExportSweeper {
       work: ({ kind, backup }) => this.exports.removeNow(undefined, kind, backup.ownerId, backup.name),
       stopping: this.stopping.signal,
     });
+    const unmeasured = this.store.readNow((view) =>
+      listExports(view, this.kinds, this.thisMember.id, () => true).filter(({ kind, backup }) => kind.table.lacksSize(view, backup.id)),
+    );
+    for (const found of unmeasured) await this.exports.measure(found);
   }
 }

@@ -1,4 +1,4 @@
-import { rm } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -16,6 +16,11 @@ import { ReservedNames } from '../core/reserved-names.js';
 import { ExportFiles } from './export-files.js';
 import type { ExportKind, ExportOwner } from './export-kind.js';
 import { exportExpiry, exportProgress, nextExportName, requireCompression, toSecond } from './export-rules.js';
+import { admitFiles } from '@incus/db/repositories/admission/stored-files.js';
+import { countWritten } from '@incus/drivers/image/archive/disk-room.js';
+import { DiskClaims } from '../core/disk-claims.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import type { FoundExport } from './list-exports.js';
 
 /** A backup that a client asks for. */
 export interface WantedExport {
@@ -43,6 +48,7 @@ export class Exports {
     @Inject(ExportFiles) private readonly files: ExportFiles,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @EventHubOf private readonly events: EventHub,
+    @Inject(DiskClaims) private readonly claims: DiskClaims,
   ) {}
 
   /** The file. It may be removed any time: open it at once. @throws Fault `not-found` */
@@ -106,6 +112,12 @@ export class Exports {
     });
   }
 
+  /** Records the size of a file that has none. It is not judged: a project that is then over its limit keeps it. */
+  async measure({ kind, backup, place }: FoundExport): Promise<void> {
+    const file = await ifPresent(stat(this.files.path(place, backup.name)));
+    if (file !== undefined) await this.store.transaction(async (tx) => kind.table.setSize(tx, backup.id, file.size));
+  }
+
   private async make(
     caller: Caller,
     kind: ExportKind,
@@ -148,16 +160,24 @@ export class Exports {
       const owner = this.store.readNow((view) => kind.owner(view, ownerId));
       const place = kind.place(owner);
       const target = this.files.working();
+      const claim = this.claims.open(owner.project);
+      undo.add('release the disk space', async () => claim.release());
       undo.add('remove the file', () => rm(target, { force: true }));
-      const order = { withSnapshots: !wanted.withoutSnapshots, rootOnly: wanted.rootOnly, optimized, compression, target, signal };
-      await kind.pack(owner, { ...order, onProgress: exportProgress(operation) });
+      const order = { withSnapshots: !wanted.withoutSnapshots, rootOnly: wanted.rootOnly, optimized, compression, target };
+      await countWritten(claim, [target], signal, (signal) =>
+        kind.pack(owner, { ...order, signal, onProgress: exportProgress(operation) }),
+      );
+      const { size } = await stat(target);
       await this.files.place(target, place, name);
       undo.add('remove the backup', () => this.files.remove(place, name));
       await this.store.transaction(async (tx) => {
         // The owner may have been deleted meanwhile, and its backups with it.
         if (kind.table.find(tx, ownerId, name)?.id !== wanted.backupId) throw kind.table.missing();
+        admitFiles(tx, kind.owner(tx, ownerId).project, size);
+        kind.table.setSize(tx, wanted.backupId, size);
         tx.emit(exportEvent(caller, kind, 'created', owner, name, kind.createdContext(owner)));
       });
+      claim.release();
     });
   }
 

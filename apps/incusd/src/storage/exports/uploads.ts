@@ -7,12 +7,14 @@ import type { Caller } from '../../access/caller.js';
 import type { Operation, OperationSpec } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { ExportFiles } from './export-files.js';
+import type { DiskRoom } from '@incus/drivers/image/archive/disk-room.js';
+import { DiskClaims } from '../core/disk-claims.js';
 
 /** The operation that uses an upload, decided once the upload is complete. */
 export interface UploadWork extends Pick<OperationSpec, 'description' | 'project' | 'resources' | 'cancellable'> {
   /** What an error of the work begins with. */
   readonly failure: string;
-  readonly run: (signal: AbortSignal, operation: Operation) => Promise<void>;
+  readonly run: (signal: AbortSignal, operation: Operation, room: DiskRoom) => Promise<void>;
   /** Called at the end, after success and failure. */
   readonly over?: () => void;
 }
@@ -23,23 +25,26 @@ export class Uploads {
   constructor(
     @Inject(ExportFiles) private readonly files: ExportFiles,
     @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(DiskClaims) private readonly claims: DiskClaims,
   ) {}
 
   /**
    * Receives the whole body and lets `plan` look at it; what it returns is the operation's work. The file goes when that has
-   * ended, or at once when the upload breaks off or is refused.
+   * ended, or at once when the upload breaks off or is refused. Until then it counts against the project's `limits.disk`.
    */
   async receive(caller: Caller, body: Readable, plan: (file: string, bytes: number) => Promise<UploadWork>): Promise<Operation> {
     const file = this.files.working();
-    const discard = (): Promise<void> => rm(file, { force: true });
+    const claim = this.claims.open(caller.project);
+    const discard = (): Promise<void> => rm(file, { force: true }).finally(() => claim.release());
     const chunks = body.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
     try {
-      const { failure, run, over, ...shown } = await this.files.use(async () => plan(file, await saveSparse(file, chunks)));
+      const save = (): Promise<number> => saveSparse(file, chunks, (bytes) => claim.take(bytes));
+      const { failure, run, over, ...shown } = await this.files.use(async () => plan(file, await save()));
       return this.operations.begin(caller, {
         ...shown,
         run: async (operation, signal) => {
           try {
-            await this.files.use(() => run(signal, operation));
+            await this.files.use(() => run(signal, operation, claim));
           } catch (error) {
             throw faultFrom(failure, error);
           } finally {

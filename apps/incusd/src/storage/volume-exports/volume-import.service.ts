@@ -5,7 +5,6 @@ import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { requireName, snapshotNameError, splitSnapshotName, storageVolumeNameError } from '@incus/api/values/names.js';
-import { imageBudgetOf } from '@incus/db/repositories/projects/project-contents.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { insertVolumeSnapshot, type NewStorageVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
@@ -174,11 +173,10 @@ export class VolumeImportService {
       );
     if (target.name === '') throw invalid('Missing volume name: the file is a disk or an ISO. Give a name after the file');
     this.requireFree(caller, target);
-    const run = (signal: AbortSignal, operation: Operation): Promise<void> =>
+    const run: UploadWork['run'] = (signal, operation, room) =>
       this.uploads.inScratch(async (folder) => {
         const onProgress = stepProgress(operation, 'create_volume_progress');
-        const bytesMax = await this.store.read((view) => imageBudgetOf(view, caller.project));
-        const staging = new Staging({ folder, bytesMax, onProgress, signal });
+        const staging = new Staging({ folder, room, onProgress, signal });
         if (foreign.kind === 'iso' && !isDisk) return this.createFromIso(caller, target, await plainFileOf(foreign, staging), signal);
         const machine = await openForeign(foreign, staging);
         if (machine === undefined) throw invalid('The archive holds more than a disk. Import an image with "incus image import"');

@@ -9,6 +9,7 @@ import type { CountedProfile } from '@incus/api/projects/project-limits.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
 import { judgedInstances } from '../projects/project-contents.repository.js';
 import { findProject } from '../projects/projects.repository.js';
+import { instanceBackups, volumeBackups } from '../storage/exports.repository.js';
 import type { StorageVolumeRecord, VolumeKey } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
@@ -28,6 +29,7 @@ export function requireInstanceAllowed(view: View, { before, after }: Change<Jud
   requireReplicationAllowed(view, after.project, known?.expandedConfig, after.expandedConfig);
   requireProjectRules(view, after.project, `instance ${known === undefined ? 'creation' : 'update'}`, {
     instances: [{ before: known, after }],
+    exportBytes: known === undefined && before?.id !== undefined ? instanceBackups.bytesOf(view, 'id', before.id) : 0,
   });
 }
 
@@ -84,7 +86,10 @@ export function admitVolume(view: View, after: JudgedVolume, before?: StorageVol
   requireShortLists([after.config], [before?.config ?? {}]);
   requireVolumeOptions(view, after, known?.config);
   if (after.type !== 'custom') return;
-  requireProjectRules(view, after.project, `volume ${known === undefined ? 'creation' : 'update'}`, { volume: { before: known, after } });
+  requireProjectRules(view, after.project, `volume ${known === undefined ? 'creation' : 'update'}`, {
+    volume: { before: known, after },
+    exportBytes: known === undefined && before !== undefined ? volumeBackups.bytesOf(view, 'id', before.id) : 0,
+  });
   if (isExclusive(after)) requireOneHolder(view, after, known);
 }
 

@@ -30,6 +30,8 @@ export interface ProjectChange {
   readonly instances?: readonly Change<JudgedInstance>[];
   readonly profile?: Change<CountedProfile> | undefined;
   readonly volume?: Change<CountedVolume>;
+  /** Of the exports that an object brings from a different project. */
+  readonly exportBytes?: number;
 }
 
 export const hasRules = ({ config }: ProjectRecord): boolean => hasLimits(config) || isRestrictedProject(config);
@@ -41,12 +43,13 @@ export const hasRules = ({ config }: ProjectRecord): boolean => hasLimits(config
 export function requireProjectRules(view: View, name: string, attempted: string, change: ProjectChange): void {
   const project = findProject(view, name);
   if (project === undefined || !hasRules(project)) return;
-  const { instances = [], profile, volume } = change;
+  const { instances = [], profile, volume, exportBytes = 0 } = change;
   const [before, after] = [side(change, 'before'), side(change, 'after')];
   const stored = contentsOf(view, project);
   const replaced = new Set(before.instances.map((instance) => instance.name));
   const contents = {
     project,
+    files: stored.files && { ...stored.files, backups: stored.files.backups + exportBytes },
     instances: [...stored.instances.filter((instance) => !replaced.has(instance.name)), ...after.instances],
     profiles: [...stored.profiles.filter((one) => one.name !== profile?.before?.name), ...(profile === undefined ? [] : [profile.after])],
     volumes: [...stored.volumes.filter(({ id, kind }) => id !== volume?.before?.id || kind !== volume?.before?.kind), ...after.volumes],

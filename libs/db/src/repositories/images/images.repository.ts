@@ -3,7 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { images, imagesNodes, imagesSource } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { configJson, parseConfig } from '../core/config-rows.js';
-import { requireImageAllowed } from '../projects/project-contents.repository.js';
+import { admitFiles } from '../admission/stored-files.js';
 import { effectiveProject, getProject } from '../projects/projects.repository.js';
 import { refuseWitness } from '../cluster/witnesses.js';
 
@@ -259,7 +259,7 @@ export interface NewImage {
 export async function insertImage(tx: Tx, image: NewImage): Promise<number> {
   const owner = getProject(tx, effectiveProject(tx, image.project, 'images'));
   if (findImage(tx, owner.name, image.fingerprint) !== undefined) throw conflict('Image with same fingerprint already exists');
-  requireImageAllowed(tx, owner.name, image.sizeBytes);
+  admitFiles(tx, owner.name, image.sizeBytes);
   const id = tx.nextId('images');
   await tx.manager.insert(images, {
     id,

@@ -1,19 +1,12 @@
-import { invalid } from '@incus/base/fault.js';
-import { quote } from '@incus/api/values/go-text.js';
-import {
-  type CountedInstance,
-  type CountedProfile,
-  type CountedVolume,
-  imageBudget,
-  type ProjectContents,
-} from '@incus/api/projects/project-limits.js';
+import type { CountedInstance, CountedProfile, CountedVolume, ProjectContents } from '@incus/api/projects/project-limits.js';
 import type { View } from '../../store/store.js';
 import { configJson, devicesJson, parseConfig, parseDevices } from '../core/config-rows.js';
 import { expand } from '../instances/instance-expansion.js';
 import { instanceRows } from '../instances/instance-rows.js';
-import { findProject, getProject, type ProjectRecord } from './projects.repository.js';
+import { getProject, type ProjectRecord } from './projects.repository.js';
 import type { JudgedInstance } from '../admission/judged.js';
 import { listBuckets } from '../storage/storage-bucket-rows.js';
+import { exportBytesOf } from '../storage/exports.repository.js';
 
 /** Numbers of types, as in the `type` columns of instances and volumes. */
 const VIRTUAL_MACHINE = 1;
@@ -36,6 +29,7 @@ export function contentsOf(view: View, project: ProjectRecord): ProjectContents 
       }),
     ),
     profiles: profileRows(view, 'p.project_id = ?', project.id),
+    files: project.config['limits.disk'] ? { images: imageBytesOf(view, project.id), backups: exportBytesOf(view, project.id) } : undefined,
     volumes: view
       .all<{ id: number; name: string; pool: string; config: string }>(
         `SELECT v.id, v.name, sp.name AS pool, ${configJson('storage_volumes_config', 'storage_volume_id', 'v.id')} AS config
@@ -47,6 +41,10 @@ export function contentsOf(view: View, project: ProjectRecord): ProjectContents 
       .concat(listBuckets(view, { projectId: project.id }).map((bucket) => ({ ...bucket, kind: 'bucket' }))),
   };
 }
+
+/** Each project that has an image counts it in full: the others can delete theirs. */
+const imageBytesOf = (view: View, projectId: number): number =>
+  view.get<{ bytes: number | null }>('SELECT SUM(size) AS bytes FROM images WHERE project_id = ?', projectId)?.bytes ?? 0;
 
 function profileRows(view: View, where: string, id: number): CountedProfile[] {
   const rows = view.all<{ name: string; config: string; devices: string }>(
@@ -79,21 +77,4 @@ export function judgedInstances(
     const type = row.type === VIRTUAL_MACHINE ? 'virtual-machine' : 'container';
     return { id: row.id, project: row.project, name: row.name, type, nodeId: row.nodeId, ...own, expandedConfig, expandedDevices };
   });
-}
-
-/**
- * Room for an image in a project, in bytes: images are not counted once they are there, but none may be larger than what is left.
- * @returns Undefined: as much as it likes.
- */
-export function imageBudgetOf(view: View, name: string): number | undefined {
-  const project = findProject(view, name);
-  if (project === undefined || (project.config['limits.disk'] ?? '') === '') return undefined;
-  return imageBudget(contentsOf(view, project));
-}
-
-/** @throws Fault `invalid` */
-export function requireImageAllowed(view: View, project: string, sizeBytes: number): void {
-  const budget = imageBudgetOf(view, project);
-  if (budget !== undefined && sizeBytes > budget)
-    throw invalid(`Image is larger than what is left of the disk limit of project ${quote(project)}`);
 }

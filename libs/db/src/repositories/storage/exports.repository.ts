@@ -53,6 +53,10 @@ const record = (row: Row): BackupRecord => ({
   optimizedStorage: row.optimized_storage === 1,
 });
 
+/** The column comes with schema 24. */
+const hasSizes = (view: View): boolean =>
+  view.get("SELECT 1 FROM pragma_table_info('instances_backups') WHERE name = 'size'") !== undefined;
+
 /** The backups of one kind of owner: the tables are alike but for the names of two columns. */
 export class BackupTable {
   private readonly select: string;
@@ -124,6 +128,22 @@ export class BackupTable {
     return id;
   }
 
+  /** A file of an earlier release, or from before the schema step, has no size until {@link setSize}. */
+  lacksSize(view: View, id: number): boolean {
+    return hasSizes(view) && view.get(`SELECT 1 FROM ${this.columns.table} WHERE id = ? AND size IS NULL`, id) !== undefined;
+  }
+
+  setSize(tx: Tx, id: number, bytes: number): void {
+    if (hasSizes(tx)) tx.run(`UPDATE ${this.columns.table} SET size = ? WHERE id = ?`, bytes, id);
+  }
+
+  /** The bytes of the files of one owner, or of all owners in one project. */
+  bytesOf(view: View, column: 'id' | 'project_id', id: number): number {
+    const { table, owners, ownerId } = this.columns;
+    const sql = `SELECT SUM(b.size) AS bytes FROM ${table} b JOIN ${owners} o ON o.id = b.${ownerId} WHERE o.${column} = ?`;
+    return hasSizes(view) ? (view.get<{ bytes: number | null }>(sql, id)?.bytes ?? 0) : 0;
+  }
+
   async rename(tx: Tx, id: number, ownerName: string, name: string): Promise<void> {
     await tx.manager.update(this.columns.entity, { id }, { name: `${ownerName}/${name}` });
   }
@@ -163,6 +183,9 @@ export const bucketBackups = new BackupTable({
   ownerId: 'storage_bucket_id',
   missing: 'Storage bucket backup not found',
 });
+
+export const exportBytesOf = (view: View, projectId: number): number =>
+  [instanceBackups, volumeBackups, bucketBackups].reduce((sum, table) => sum + table.bytesOf(view, 'project_id', projectId), 0);
 
 /** The member that has the file of a backup, if the bucket belongs to no member. */
 export function holderOfBucketBackup(view: View, bucket: { readonly id: number; readonly name: string }, name: string): number | undefined {

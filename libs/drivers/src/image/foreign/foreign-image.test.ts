@@ -13,6 +13,7 @@ import { readImageMetadata } from '../packing/image-metadata.js';
 import { type ReceivedImage, receiveImage } from '../packing/image-upload.js';
 import { convertForeign, type ForeignOptions } from './foreign-image.js';
 import { furtherDisksOf } from './further-disks.js';
+import { roomFor } from '../../../../../test/fixtures/disk-room.js';
 
 let folder: string;
 beforeAll(() => void (folder = mkdtempSync(join(tmpdir(), 'incus-ts-foreign-'))));
@@ -137,7 +138,7 @@ test('an image that has a disk among its files stays an image', async () => {
 });
 
 test.each(['gzip -1 <disk.raw >out', 'cp disk.vdi out'])('the disk limit of a project ends the work after "%s"', async (script) => {
-  await expect(imported(made(script), { bytesMax: 400_000 })).rejects.toThrow('disk limit of the project');
+  await expect(imported(made(script), { room: roomFor(400_000) })).rejects.toThrow('disk limit of the project');
 });
 
 test('a conversion can be cancelled', async () => {

@@ -13,6 +13,7 @@ import { type ForeignFile, type ForeignMachine, openForeign, probeForeign } from
 import { appendDisk, DISK_LIST, type ListedDisk } from './further-disks.js';
 import { notesOf, propertiesOf } from './image-properties.js';
 import { Staging, type StagingOptions } from './staging.js';
+import { countWritten } from '../archive/disk-room.js';
 
 export interface ForeignOptions extends Omit<StagingOptions, 'folder'> {
   /** The user's name for the file. It matters only for a raw disk that has no signature. */
@@ -69,12 +70,14 @@ function requireDisk({ kind }: ForeignFile, isSaidToBeRaw: boolean): void {
 
 /** A qcow2 file stays as it is, with its compression, unless it is mostly holes: those would be hashed and copied too. */
 async function asQcow2(disk: CheckedDisk, staging: Staging, mayStay = true): Promise<string> {
-  const { signal, bytesMax = Infinity, onProgress } = staging.options;
+  const { signal, room, onProgress } = staging.options;
   const { size, blocks } = await stat(disk.file);
-  if (disk.format === 'qcow2' && mayStay && size <= Math.min(bytesMax, 2 * blocks * 512 + SLACK_BYTES)) return disk.file;
+  if (disk.format === 'qcow2' && mayStay && size <= Math.min(blocks * 512 + (room?.bytesLeft ?? Infinity), 2 * blocks * 512 + SLACK_BYTES))
+    return disk.file;
   const target = staging.newPath();
-  await writeQcow2(disk, target, { signal, fileBytesMax: staging.bytesLeft, onProgress: (share) => onProgress?.('Converting', share) });
-  staging.count((await stat(target)).size);
+  const convert = (signal: AbortSignal | undefined): Promise<void> =>
+    writeQcow2(disk, target, { signal, fileBytesMax: room?.bytesLeft, onProgress: (share) => onProgress?.('Converting', share) });
+  await (room === undefined ? convert(signal) : countWritten(room, [target], signal, convert));
   return target;
 }
 

@@ -2,14 +2,14 @@ import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { ByteSource } from '../archive/byte-source.js';
-import { overBudget } from '../disks/qemu-img.js';
 import { type Block, blocksOf, writeSparse } from '../archive/sparse-file.js';
+import type { DiskRoom } from '../archive/disk-room.js';
 
 export interface StagingOptions {
   /** An empty directory for intermediate files. The caller removes it. */
   readonly folder: string;
-  /** Most bytes that unpacked files may take; undefined: the project has no limit. */
-  readonly bytesMax?: number | undefined;
+  /** For unpacked and converted files. Undefined: no limit. */
+  readonly room?: DiskRoom | undefined;
   /** @param share From 0 to 1; it starts at 0 for each step. */
   readonly onProgress?: (step: string, share: number) => void;
   readonly signal?: AbortSignal | undefined;
@@ -21,7 +21,6 @@ const UNPACKED_BYTES_MAX = 16 * 1024 ** 4;
 /** The files that one import unpacks on its way, within its limits. */
 export class Staging {
   private files = 0;
-  private storedBytes = 0;
 
   constructor(readonly options: StagingOptions) {}
 
@@ -30,25 +29,13 @@ export class Staging {
     return join(this.options.folder, `${++this.files}`);
   }
 
-  /** Undefined: the project has no limit. */
-  get bytesLeft(): number | undefined {
-    const { bytesMax } = this.options;
-    return bytesMax === undefined ? undefined : Math.max(0, bytesMax - this.storedBytes);
-  }
-
-  /** Counts bytes against the limit. @throws Fault `invalid` past it */
-  count(bytes: number): void {
-    this.storedBytes += bytes;
-    if (this.storedBytes > (this.options.bytesMax ?? Infinity)) throw overBudget();
-  }
-
   /** @returns The new file */
   async save(blocks: AsyncIterable<Block>, onBlock: () => void): Promise<string> {
-    const { signal } = this.options;
+    const { signal, room } = this.options;
     const path = this.newPath();
     await writeSparse(path, bounded(blocks), (bytes) => {
       signal?.throwIfAborted();
-      this.count(bytes);
+      room?.take(bytes);
       onBlock();
     });
     return path;

@@ -15,9 +15,10 @@ const BLOCK_BYTES = 4096;
  * Reads layers before umoci does, which has no limits. They may take half of the free space of `folder`: the packed image needs room too.
  *
  * @param packedBytes The size of all layers.
+ * @returns The bytes that they take when unpacked.
  * @throws Fault `invalid` for a name that leaves the tree, and for layers that expand too much
  */
-export async function checkLayers(files: readonly string[], packedBytes: number, folder: string, signal: AbortSignal): Promise<void> {
+export async function checkLayers(files: readonly string[], packedBytes: number, folder: string, signal: AbortSignal): Promise<number> {
   const { bavail, bsize } = await statfs(folder);
   const plausible = ALWAYS_ALLOWED_BYTES + EXPANSION_MAX * packedBytes;
   let bytes = 0;
@@ -42,6 +43,7 @@ export async function checkLayers(files: readonly string[], packedBytes: number,
       archive.close();
     }
   }
+  return bytes;
 }
 
 /** How many of an entry's parents are not on the path of the entry before it. */

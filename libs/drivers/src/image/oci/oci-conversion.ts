@@ -1,8 +1,7 @@
 import { mkdir, mkdtemp, open, readFile, rm, utimes, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { type OciReference, toolComplaint } from '@incus/api/images/oci-reference.js';
-import { formatByteSize } from '@incus/api/values/units.js';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { invalid } from '@incus/base/fault.js';
 import { run, runOk, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
 import { RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { packSplitImage } from '../packing/image-pack.js';
@@ -18,6 +17,7 @@ import {
 import { checkLayers } from './layer-check.js';
 import { contentOf, factsOf, type ImageFacts, imageFor, imagesIn } from './oci-manifest.js';
 import { LAYOUT_TAG, type Skopeo } from './skopeo.js';
+import type { DiskRoom } from '../archive/disk-room.js';
 
 export interface PullRequest {
   /** With the digest of a manifest. */
@@ -28,8 +28,8 @@ export interface PullRequest {
   readonly host: string;
   readonly sidecarPath: string;
   readonly stagingFolder: string;
-  /** Most bytes to download; undefined: no limit. */
-  readonly bytesMax: number | undefined;
+  /** For the layers, and for the tree that they unpack to. */
+  readonly room: DiskRoom;
   readonly onProgress: (step: string, bytes: number, total: number | undefined) => void;
   readonly signal: AbortSignal;
 }
@@ -44,10 +44,9 @@ const CONFIGURE_MS = 30_000;
  * @throws Fault
  */
 export async function pullOciImage(skopeo: Skopeo, request: PullRequest): Promise<ReceivedImage> {
-  const { image, bytesMax, onProgress, signal } = request;
+  const { image, room, onProgress, signal } = request;
   const { bytes } = contentOf(await skopeo.manifest(image, signal));
-  if (bytesMax !== undefined && bytes > bytesMax)
-    throw new Fault('forbidden', `The image has ${formatByteSize(bytes)}, and the project has room for ${formatByteSize(bytesMax)}`);
+  room.take(bytes);
   const facts = imageFor(request.host, [factsOf(await skopeo.configuration(image, signal))]);
   const folder = await mkdtemp(join(request.stagingFolder, 'incus_build_'));
   try {
@@ -67,7 +66,7 @@ export async function pullOciImage(skopeo: Skopeo, request: PullRequest): Promis
 }
 
 /** umoci can write only in `work`, where it follows no link and opens no device. */
-async function unpack({ sidecarPath, signal }: PullRequest, work: string, layout: string, volume: string): Promise<void> {
+async function unpack({ sidecarPath, room, signal }: PullRequest, work: string, layout: string, volume: string): Promise<void> {
   const blob = (digest: string): string => join(layout, 'blobs', digest.replace(':', '/'));
   const [copied] = listOf(
     objectOf(JSON.parse(await readFile(join(layout, 'index.json'), 'utf8')), 'index')['manifests'],
@@ -77,12 +76,13 @@ async function unpack({ sidecarPath, signal }: PullRequest, work: string, layout
   const manifest = await readFile(blob(String(copied?.['digest'])), 'utf8');
   if (imagesIn(manifest)[0]?.architecture !== '') throw invalid('The index of the image names another index, which is not supported');
   const { layers, bytes } = contentOf(manifest);
-  await checkLayers(
+  const unpackedBytes = await checkLayers(
     layers.map(({ digest }) => blob(digest)),
     bytes,
     work,
     signal,
   );
+  room.take(unpackedBytes);
   const rootfs = join(volume, 'rootfs');
   const umoci = async (deadline: ProcessOptions, command: string, ...words: readonly string[]): Promise<void> => {
     const argv = [sidecarPath, 'enclose', work, 'umoci', 'raw', command, `--image=${layout}:${LAYOUT_TAG}`, ...words] as const;

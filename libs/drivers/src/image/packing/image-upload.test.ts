@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { receiveImage, type UploadOptions } from './image-upload.js';
+import { roomFor } from '../../../../../test/fixtures/disk-room.js';
 
 let stagingFolder: string;
 beforeEach(async () => {
@@ -106,7 +107,7 @@ describe('refused, and nothing left behind', () => {
     const large = 'r'.repeat(500_000);
     const text = contentType === undefined ? large : part('name=metadata', 'm') + part('name=rootfs', large) + END;
     const body = stream(text, 1000);
-    await expect(receiveImage(body, { contentType, stagingFolder, bytesMax: 1000 })).rejects.toThrow('exceeding quota of 1000');
+    await expect(receiveImage(body, { contentType, stagingFolder, room: roomFor(1000) })).rejects.toThrow('disk limit');
     expect(await readdir(stagingFolder)).toEqual([]);
     // The caller still has to answer on the same connection.
     expect(body.destroyed).toBe(false);

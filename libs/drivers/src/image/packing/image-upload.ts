@@ -7,6 +7,7 @@ import { Busboy, type BusboyFileStream, type BusboyInstance } from '@fastify/bus
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { CompletenessCheck } from '../archive/completeness.js';
 import { isZeros, SPARSE_BLOCK_BYTES } from '../archive/sparse-file.js';
+import type { DiskRoom } from '../archive/disk-room.js';
 
 /** The received files. The caller moves them into place and then removes `folder`. */
 export interface ReceivedImage {
@@ -30,8 +31,8 @@ export interface UploadOptions {
   readonly contentType: string | undefined;
   /** Exists. The upload gets a directory of its own below it. */
   readonly stagingFolder: string;
-  /** Most bytes of all files together. Undefined: no limit. */
-  readonly bytesMax?: number;
+  /** Undefined: no limit. */
+  readonly room?: DiskRoom;
   readonly signal?: AbortSignal;
 }
 
@@ -155,18 +156,11 @@ class Receiver {
   private async *measured(chunks: AsyncIterable<Buffer>, completeness: CompletenessCheck): AsyncGenerator<Buffer> {
     for await (const chunk of chunks) {
       this.options.signal?.throwIfAborted();
-      this.count(chunk.length);
+      this.options.room?.take(chunk.length);
+      this.totalBytes += chunk.length;
       this.hash.update(chunk);
       await completeness.take(chunk);
       yield chunk;
-    }
-  }
-
-  private count(bytes: number): void {
-    this.totalBytes += bytes;
-    const bytesMax = this.options.bytesMax;
-    if (bytesMax !== undefined && this.totalBytes > bytesMax) {
-      throw invalid(`reached ${this.totalBytes} bytes, exceeding quota of ${bytesMax}`);
     }
   }
 }
