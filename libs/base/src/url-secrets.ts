@@ -46,6 +46,9 @@ export function hideUrlSecretsIn<T extends object>(value: T): T {
   return shown === json ? value : (JSON.parse(shown) as T);
 }
 
-/** One URL without its login and query, as the name of a server. */
+/** One URL without its login and query, as the name of a server. The project of an Incus server is part of that name. */
 export const withoutCredentials = (url: string): string =>
-  url.replace(/:\/\/(.*)/s, (_, address: string) => `://${partsOf(address).place ?? ''}`);
+  url.replace(/:\/\/(.*)/s, (_, address: string) => {
+    const { place = '', query } = partsOf(address);
+    return `://${place}${/^\?project=[^&#?]+$/.test(query) ? query : ''}`;
+  });

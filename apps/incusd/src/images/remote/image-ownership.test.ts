@@ -55,6 +55,7 @@ test('a copy from a remote project is updated from that project, and is not take
   await publish(OTHER, 'team');
   await copy('one', { ...official(), project: 'team' });
   for (const project of ['two', 'one']) expect((await launch(project, official())).fingerprint).toBe(sha256(OFFICIAL));
+  expect((await launch('two', { ...official(), project: 'team' })).properties['x_server']).toBe(`${origin.url}?project=team`);
   await publish(unified('newer'), 'team');
   await slice.outcome(await slice.ask('POST', `/1.0/images/${sha256(OTHER)}/refresh?project=one`));
   expect(await slice.image(`${sha256(unified('newer'))}?project=one`)).toMatchObject({ auto_update: true });
