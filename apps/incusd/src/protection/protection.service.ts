@@ -5,8 +5,9 @@ import { listBackupRepositories } from '@incus/db/repositories/backups/backup-re
 import { hasLeases } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isUnlimited } from '../access/authorizer.js';
+import { isUnlimited, may } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
+import { SERVER } from '../access/entitlements.js';
 import { sees, seesInherited } from '../access/rights.js';
 import { type Outlook, RestoreOutlook } from '../backup-repositories/restore-outlook.js';
 import { within } from '../deadline.js';
@@ -60,7 +61,7 @@ export class ProtectionService {
     const { outlook } = this.kept ?? {};
     if (outlook === undefined)
       throw new Fault('internal', 'The backup repositories could not be compared with the database. See the log of the daemon');
-    const failovers = await this.failovers.all();
+    const failovers = await this.failovers.all(may(caller, 'can_edit', SERVER));
     return this.store.readNow((view) => {
       const filters = { volume: seesInherited(view, caller, FEATURES.volume), bucket: seesInherited(view, caller, FEATURES.bucket) };
       return protectionRows(view, this.thisMember.isClustered, failovers, outlook).filter(({ type, project, name }) =>

@@ -26,6 +26,9 @@ function hostPathOf(device: ConfigMap): string | undefined {
   return type === 'nic' && parent !== '' && !device['network'] && !device['vlan'] ? `/sys/class/net/${parent}` : undefined;
 }
 
+export const needsHostPaths = ({ expandedDevices }: InstanceRecord): boolean =>
+  Object.values(expandedDevices).some((device) => hostPathOf(device) !== undefined);
+
 /** What the database does not know: whether this member really has what it needs to start the instances of other members. */
 @Injectable()
 export class StartObstacles {

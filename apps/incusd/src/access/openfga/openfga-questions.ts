@@ -37,6 +37,7 @@ const ALWAYS: Readonly<Record<string, readonly Question[]>> = {
     'can_view storage_bucket',
   ],
   'x-auth': ['can_edit server'],
+  'x-protection': ['can_edit server'],
 };
 
 const INSTANCE_FILES: readonly Question[] = ['can_access_files instance', 'can_edit instance'];
