@@ -219,6 +219,8 @@ export const NEWER_FEATURES = {
   // The tables `nodes_shutdowns` and `lease_exemptions`, which a leader of release 0.2.0 would not read before a failover.
   losslessFailover: 24,
   clusterReboots: 24,
+  // Release 0.2.0 removes the DHCP options of projects from OVN.
+  projectDomains: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

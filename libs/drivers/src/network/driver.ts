@@ -22,6 +22,8 @@ export interface NetworkSpec {
 export interface OverlaySpec {
   /** Undefined for an isolated network. */
   readonly uplink: OvnUplink | undefined;
+  /** Whether instances of other projects get DHCP options of their own, which members of release 0.2.0 would remove. */
+  readonly hasProjectDomains?: boolean;
   /** All ACLs of its project. */
   readonly acls: readonly OvnAcl[];
   readonly loadBalancers: readonly OvnLoadBalancer[];
@@ -83,6 +85,7 @@ export interface ReservedAddresses {
 
 /** A NIC whose DHCP leases `GET …/leases` may show. */
 export interface KnownNic {
+  readonly instanceKey?: string;
   readonly hostname: string;
   readonly hwaddr: string;
   readonly ipv4: string | undefined;

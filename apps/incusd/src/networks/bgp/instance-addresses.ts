@@ -38,7 +38,8 @@ export class InstanceAddresses {
     const all: [number, NetworkLease[]][] = [];
     for (const network of networks) {
       const here = this.nics.on(network.project, network.name).filter(({ location }) => location === this.member());
-      all.push([network.id, await networkDriver(this.drivers, network.type).leases(network, here, this.member())]);
+      const named = here.map((nic) => ({ ...nic, hostname: nic.dnsName }));
+      all.push([network.id, await networkDriver(this.drivers, network.type).leases(network, named, this.member())]);
     }
     const [before, now] = [this.lastRead, JSON.stringify(all)];
     this.lastRead = now;

@@ -17,6 +17,8 @@ import { type MemberName, MemberNameOf } from '../../member/member-name.js';
 import { StoreOf } from '../../store.port.js';
 import { namedAcls, ovnAcls } from '../rules/named-acls.js';
 import { transitsOf } from '../integrations/transit-switches.js';
+import { schemaVersion } from '@incus/db/migrations/migrate.js';
+import { NEWER_FEATURES } from '../../member/newer-features.js';
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
 
@@ -71,6 +73,7 @@ export class NetworkSpecs {
     const gateways = nodes.filter(({ roles }) => roles.includes('ovn-chassis')).map(({ id }) => id);
     return {
       uplink,
+      hasProjectDomains: schemaVersion(view) >= NEWER_FEATURES.projectDomains,
       acls: ovnAcls(view, network.project, (acl, subject) => this.reportUnknown(network.project, acl, subject)),
       loadBalancers: listLoadBalancers(view, network.id),
       peers: peers.flatMap((peer) => this.peer(view, peer)),

@@ -33,6 +33,7 @@ import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, 
 import { convergeExternal, removeExternal } from './external-interfaces.js';
 import { interfaceState } from '../links/interface-state.js';
 import { listLeases } from './leases.js';
+import { leaseNameOf } from './project-names.js';
 import { exists, unlessMissing } from '../links/link-files.js';
 import { networkClearRuleset, rulesetOf } from '../firewall/nft-network.js';
 import { ownRules } from '../firewall/own-rules.js';
@@ -67,7 +68,7 @@ const FIRST_MEMBER_ID = 1;
  * 1. Operations on one network never overlap.
  * 2. The network's directory is created first and removed last. So an interface with the network's name but without a directory is not
  *    ours, and is left alone. {@link BridgeOwnership} decides the other cases.
- * 3. Nothing is kept in memory between calls: the state is read from the host.
+ * 3. Apart from what dnsmasq was last given, nothing is kept in memory between calls: the state is read from the host.
  */
 export class BridgeDriver implements NetworkDriver {
   readonly type = 'bridge';
@@ -177,6 +178,7 @@ export class BridgeDriver implements NetworkDriver {
         if (isOther && nic.yields !== true && sharesAddress(host, pinned)) this.dnsmasq(network.name).setHost(fileName, undefined);
       }
       this.dnsmasq(network.name).setHost(hostFileName(nic), hostLine(pinned, settings.dns.mode));
+      await this.dnsmasq(network.name).followProjects();
       return { ipv4: pinned.ipv4, ipv6: pinned.ipv6 };
     });
   }
@@ -189,13 +191,17 @@ export class BridgeDriver implements NetworkDriver {
           this.warn(`Failed to release leases of ${nic.instanceKey} on ${network.name}: ${messageOf(error)}`);
         });
       this.dnsmasq(network.name).setHost(hostFileName(nic), undefined);
+      await this.dnsmasq(network.name).followProjects();
     });
   }
 
   private async endLeases(network: NetworkSpec, nic: NicRelease): Promise<void> {
     const paths = this.paths(network.name);
     const settings = bridgeSettings(network.name, network.config);
-    const holder = { hwaddr: nic.hwaddr ?? (await readReservation(paths, hostFileName(nic))).hwaddr, hostname: nic.dnsName };
+    const holder = {
+      hwaddr: nic.hwaddr ?? (await readReservation(paths, hostFileName(nic))).hwaddr,
+      hostname: nic.dnsName && leaseNameOf(nic.instanceKey),
+    };
     const servers = { ipv4: settings.ipv4?.gateway.address, ipv6: settings.ipv6?.gateway.address };
     await releaseLeases(readLeaseFile(paths), holder, servers);
   }
@@ -307,7 +313,7 @@ export class BridgeDriver implements NetworkDriver {
     }
     const args = dnsmasqArgs(name, settings, paths, await unprivilegedUser(), this.options.verbose === true);
     const pinned = await this.pin(name, settings, nics);
-    await dnsmasq.converge({ args, raw: settings.rawDnsmasq, hosts: hostFiles(pinned, settings.dns.mode), restart });
+    await dnsmasq.converge({ args, settings, hosts: hostFiles(pinned, settings.dns.mode), restart });
   }
 
   /** Picks addresses for the NICs that are pinned to one. The hosts files are read only if there are such NICs. */
@@ -393,6 +399,9 @@ export class BridgeDriver implements NetworkDriver {
       hosts: file('hosts'),
       raw: file('raw'),
       names: file('names'),
+      projectNames: file('project-names'),
+      projectOptions: file('project-options'),
+      macTags: file('mac-tags'),
       pid: file('pid'),
       log: `${this.logDir()}/dnsmasq.${name}.log`,
     };

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { bridgeSettings, usesDnsmasq } from '../config/bridge-settings.js';
 import { dnsmasqArgs } from './dnsmasq-args.js';
 
-const paths = { leases: 'L', hosts: 'H', raw: 'R', names: 'N', pid: 'P', log: 'O' };
+const paths = { leases: 'L', hosts: 'H', raw: 'R', names: 'N', projectNames: 'PN', projectOptions: 'PO', macTags: 'M', pid: 'P', log: 'O' };
 const as = { user: 'nobody', group: 'incus' };
 const head =
   '--keep-in-foreground --strict-order --bind-interfaces --except-interface=lo --pid-file= --no-ping --interface=br0 --dhcp-rapid-commit --no-negcache --quiet-dhcp --quiet-dhcp6 --quiet-ra';

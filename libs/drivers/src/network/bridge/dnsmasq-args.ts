@@ -1,5 +1,6 @@
 import { formatIp, nthAddress } from '../addresses/ip-address.js';
 import { gatewayText, MTU_DEFAULT, type BridgeSettings } from '../config/bridge-settings.js';
+import type { Tenancy } from './project-names.js';
 
 export interface DnsmasqPaths {
   readonly leases: string;
@@ -9,6 +10,10 @@ export interface DnsmasqPaths {
   readonly raw: string;
   /** A file with the entries of the host's `/etc/hosts` that are served to guests. */
   readonly names: string;
+  /** The hosts file, the DHCP options and their tags of `project-names.ts`. */
+  readonly projectNames: string;
+  readonly projectOptions: string;
+  readonly macTags: string;
   readonly pid: string;
   readonly log: string;
 }
@@ -88,4 +93,11 @@ export function dnsmasqArgs(name: string, settings: BridgeSettings, paths: Dnsma
   if (as.user !== undefined) args.push('-u', as.user);
   if (as.group !== undefined) args.push('-g', as.group);
   return args;
+}
+
+/** The further arguments for a bridge with instances of projects. On a shared one, no bare name resolves and no guest chooses its name. */
+export function projectArgs(tenancy: Tenancy, paths: DnsmasqPaths): string[] {
+  if (tenancy === 'default') return [];
+  const files = [`--addn-hosts=${paths.projectNames}`, `--dhcp-optsfile=${paths.projectOptions}`, `--conf-file=${paths.macTags}`];
+  return tenancy === 'one' ? files : [...files, '--dhcp-fqdn', '--dhcp-ignore-names'];
 }

@@ -2,6 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { NicReservation } from '../driver.js';
 import type { DnsMode } from '../config/bridge-settings.js';
 import { formatIp, MAC, parseIp } from '../addresses/ip-address.js';
+import { isOfProject, leaseNameOf, type NamedNic } from './project-names.js';
 
 /** A device name may hold slashes; `-` is doubled so that two names never share a file. */
 const encodeDevice = (device: string): string => device.replaceAll('-', '--').replaceAll('/', '-');
@@ -13,6 +14,10 @@ export function hostFileName({ instanceKey, device }: Pick<NicReservation, 'inst
   if (device === '' || /[\u0000-\u001f\u007f]/.test(device)) throw invalid(`Invalid device name ${JSON.stringify(device)}`);
   return `${instanceKey}.${encodeDevice(device)}`;
 }
+
+/** The NICs that these hosts files reserve for. */
+export const nicsIn = (files: ReadonlyMap<string, string>): NamedNic[] =>
+  [...files].map(([name, line]) => ({ instanceKey: name.slice(0, name.indexOf('.')), hwaddr: line.slice(0, line.indexOf(',')) }));
 
 /** Names that dnsmasq would read as a lease time or as `ignore`. A trailing dot makes them ordinary names. */
 const KEYWORD = /^(ignore|infinite|[0-9]+[wdhms]?)$/i;
@@ -31,7 +36,9 @@ export function hostLine(nic: NicReservation, mode: DnsMode): string | undefined
   if (nic.ipv6 !== undefined && ipv6?.family !== 6) throw invalid(`Not an IPv6 address ${JSON.stringify(nic.ipv6)}`);
   if (ipv4 !== undefined) parts.push(formatIp(ipv4));
   if (ipv6 !== undefined) parts.push(`[${formatIp(ipv6)}]`);
-  if (mode === 'managed') {
+  if (mode === 'managed' && isOfProject(nic.instanceKey)) {
+    parts.push(leaseNameOf(nic.instanceKey));
+  } else if (mode === 'managed') {
     if (!/^[-_.a-zA-Z0-9]+$/.test(nic.dnsName)) throw invalid(`Invalid DNS name ${JSON.stringify(nic.dnsName)}`);
     parts.push(KEYWORD.test(nic.dnsName) ? `${nic.dnsName}.` : nic.dnsName);
   }

@@ -3,8 +3,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { leaveService } from '../../host/kernel/cgroup.js';
 import { inspectProcess, isRunning, signalProcess, startDetached, type ProcessIdentity } from '../../host/kernel/detached.js';
-import type { DnsmasqPaths } from './dnsmasq-args.js';
-import { servedNames } from './dnsmasq-hosts.js';
+import type { BridgeSettings } from '../config/bridge-settings.js';
+import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
+import { nicsIn, servedNames } from './dnsmasq-hosts.js';
+import { LeaseWatch } from './lease-watch.js';
+import { parseLeaseFile } from './leases.js';
+import { macTags, type NamedNic, projectNames, projectOptions, type Tenancy, tenancyOf } from './project-names.js';
 
 const PROGRAM = 'dnsmasq';
 const HOST_NAMES = '/etc/hosts';
@@ -18,9 +22,9 @@ const POLL_MS = 4;
 const HOSTS_PAUSE_MS = 100;
 
 export interface DnsmasqWanted {
+  /** Without those that depend on the projects of the instances. */
   readonly args: readonly string[];
-  /** Content of `raw.dnsmasq`. */
-  readonly raw: string;
+  readonly settings: BridgeSettings;
   /** Files of the hosts directory by name. */
   readonly hosts: ReadonlyMap<string, string>;
   /** The interface is new, and a process that is bound to the old one receives nothing. */
@@ -44,6 +48,13 @@ export class DnsmasqProcess {
   /** When this daemon last sent a SIGHUP, by `performance.now()`. Undefined before the first one. */
   private toldMs: number | undefined;
   private due: NodeJS.Timeout | undefined;
+  /** Of the last {@link converge}. */
+  private served: (Pick<DnsmasqWanted, 'args' | 'settings'> & { readonly tenancy: Tenancy }) | undefined;
+  private leases: LeaseWatch | undefined;
+  /** The content of the hosts directory, by file name. */
+  private hosts = new Map<string, string>();
+  /** Those with a hosts file, while names are managed. */
+  private nics: readonly NamedNic[] = [];
 
   /** @param warn Called when background work fails. */
   constructor(
@@ -55,22 +66,69 @@ export class DnsmasqProcess {
   async converge(wanted: DnsmasqWanted): Promise<void> {
     const running = this.find();
     this.makeHostsDirectory();
-    const rawText = `${wanted.raw}\n`;
-    const rawChanged = readText(this.paths.raw) !== rawText;
-    if (rawChanged) replaceFile(this.paths.raw, rawText);
-    const hostsChanged = this.writeHosts(wanted.hosts);
-    const namesChanged = this.writeNames();
-    const argv = [PROGRAM, ...wanted.args];
-    const upToDate = running !== undefined && !rawChanged && !wanted.restart && sameWords(running.argv, argv);
+    const rawChanged = replaceChanged(
+      this.paths.raw,
+      `${wanted.settings.rawDnsmasq}
+`,
+    );
+    const changes = [this.writeHosts(wanted.hosts), this.writeNames(), this.writeProjects(wanted.settings)];
+    const tenancy = tenancyOf(this.nics);
+    const args = [...wanted.args, ...projectArgs(tenancy, this.paths)];
+    this.served = { args: wanted.args, settings: wanted.settings, tenancy };
+    const upToDate = running !== undefined && !rawChanged && !wanted.restart && sameWords(running.argv, [PROGRAM, ...args]);
     if (!upToDate) {
       if (running !== undefined) await this.end(running);
-      return this.start(wanted.args);
+      return this.start(args);
     }
     // A process that an older daemon started may still be in the daemon's systemd service.
     if (this.toldMs === undefined) leaveService(running.pid);
-    if (hostsChanged || namesChanged || this.toldMs === undefined) this.tell();
+    if (changes.includes(true) || this.toldMs === undefined) this.tell();
     // An adopted process gets its pid file back.
-    this.save(running, wanted.args);
+    this.save(running, args);
+  }
+
+  /** After {@link setHost}. The first instance of a project, or its last one, may restart dnsmasq. @throws Fault as {@link converge} */
+  async followProjects(): Promise<void> {
+    const { served } = this;
+    if (served === undefined) return;
+    // dnsmasq must not serve a NIC without its options.
+    if (this.writeProjects(served.settings) && this.due === undefined) this.tell();
+    const tenancy = tenancyOf(this.nics);
+    const running = tenancy === served.tenancy ? undefined : this.find();
+    if (running === undefined) return;
+    await this.end(running);
+    await this.start([...served.args, ...projectArgs(tenancy, this.paths)]);
+    this.served = { ...served, tenancy };
+  }
+
+  /** Writes the files of `project-names.ts`, and follows the leases while there are instances of projects. */
+  private writeProjects(settings: BridgeSettings): boolean {
+    this.nics = settings.dns.mode === 'managed' ? nicsIn(this.hosts) : [];
+    if (tenancyOf(this.nics) === 'default') {
+      this.dropProjects();
+      return false;
+    }
+    const read = (): string => readText(this.paths.leases) ?? '';
+    if (this.leases === undefined) replaceChanged(this.paths.macTags, macTags());
+    this.leases ??= new LeaseWatch(
+      this.paths.leases,
+      read,
+      (text) => void (this.writeProjectNames(this.served?.settings ?? settings, text) && this.tellSoon()),
+      (error) => this.warn(`Failed to update the DNS names of instances: ${messageOf(error)}`),
+    );
+    const optionsChanged = replaceChanged(this.paths.projectOptions, projectOptions(this.nics, settings));
+    return this.writeProjectNames(settings, read()) || optionsChanged;
+  }
+
+  private writeProjectNames(settings: BridgeSettings, leaseFile: string): boolean {
+    return replaceChanged(this.paths.projectNames, projectNames(this.nics, parseLeaseFile(leaseFile).leases, settings));
+  }
+
+  private dropProjects(): void {
+    if (this.leases === undefined) return;
+    this.leases.close();
+    this.leases = undefined;
+    for (const path of [this.paths.projectNames, this.paths.projectOptions, this.paths.macTags]) rmSync(path, { force: true });
   }
 
   /**
@@ -79,6 +137,8 @@ export class DnsmasqProcess {
    */
   setHost(fileName: string, line: string | undefined): void {
     const path = `${this.paths.hosts}/${fileName}`;
+    if (line === undefined) this.hosts.delete(fileName);
+    else this.hosts.set(fileName, line);
     if (readText(path) === line) {
       if (this.due !== undefined) this.tell();
       return;
@@ -119,6 +179,8 @@ export class DnsmasqProcess {
   async stop(): Promise<void> {
     clearTimeout(this.due);
     this.due = undefined;
+    this.served = undefined;
+    this.dropProjects();
     const running = this.find();
     if (running !== undefined) await this.end(running);
     rmSync(this.paths.pid, { force: true });
@@ -190,13 +252,11 @@ export class DnsmasqProcess {
 
   /** Writes the names from the host's `/etc/hosts`. dnsmasq rereads them on every SIGHUP. */
   private writeNames(): boolean {
-    const names = servedNames(readText(HOST_NAMES) ?? '');
-    if (readText(this.paths.names) === names) return false;
-    replaceFile(this.paths.names, names);
-    return true;
+    return replaceChanged(this.paths.names, servedNames(readText(HOST_NAMES) ?? ''));
   }
 
   private writeHosts(wanted: ReadonlyMap<string, string>): boolean {
+    this.hosts = new Map(wanted);
     let changed = false;
     for (const name of readdirSync(this.paths.hosts)) {
       if (wanted.has(name)) continue;
@@ -240,6 +300,13 @@ function replaceFile(path: string, text: string): void {
   const temporary = `${path.slice(0, slash)}/.${path.slice(slash + 1)}.new`;
   writeFileSync(temporary, text, { mode: 0o644 });
   renameSync(temporary, path);
+}
+
+/** @returns Whether the file had a different content. */
+function replaceChanged(path: string, text: string): boolean {
+  if (readText(path) === text) return false;
+  replaceFile(path, text);
+  return true;
 }
 
 /** YAML with the fields of Incus' file (scripts read `pid:`), and the start time. */

@@ -2,6 +2,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import type { NetworkLease } from '@incus/api/networks/network.js';
 import type { KnownNic } from '../driver.js';
 import { eui64Address, formatIp, MAC, parseCidr, parseIp } from '../addresses/ip-address.js';
+import { isOfProject, leaseNameOf } from './project-names.js';
 
 /** One line of dnsmasq's lease file. */
 export interface DnsmasqLease {
@@ -47,7 +48,7 @@ export interface LeaseListing {
  * `GET …/leases`: the bridge's own addresses, what is reserved, what SLAAC will give, what DHCP gave.
  *
  * A DHCP lease counts only when its MAC belongs to a known NIC, so that a project sees its own instances. DHCPv6 leases
- * carry no MAC and are shown to all.
+ * carry no MAC: those of projects are known by their names, and the others count as those of `default`.
  */
 export function listLeases({ network, config, known, location, leaseFile }: LeaseListing): NetworkLease[] {
   const leases: NetworkLease[] = [];
@@ -76,12 +77,16 @@ export function listLeases({ network, config, known, location, leaseFile }: Leas
   }
   const macs = new Set(known.map((nic) => nic.hwaddr.toLowerCase()));
   const listed = new Set(leases.map(({ hwaddr, address }) => `${hwaddr} ${address}`));
+  const names = new Map(known.map(({ instanceKey, hostname }) => [leaseNameOf(instanceKey ?? hostname), hostname]));
+  const hasOnlyProjects = known.length > 0 && known.every(({ instanceKey = '' }) => isOfProject(instanceKey));
   for (const lease of parseLeaseFile(leaseFile).leases) {
     if (listed.has(`${lease.hwaddr} ${lease.address}`)) continue;
     const hwaddr = lease.address.includes(':') ? '' : lease.hwaddr;
     if (hwaddr !== '' && !macs.has(hwaddr)) continue;
+    const name = names.get(lease.hostname);
+    if (name === undefined && !macs.has(lease.hwaddr) && (hasOnlyProjects || isOfProject(lease.hostname))) continue;
     listed.add(`${hwaddr} ${lease.address}`);
-    leases.push({ hostname: lease.hostname, hwaddr, address: lease.address, type: 'dynamic', location });
+    leases.push({ hostname: name ?? lease.hostname, hwaddr, address: lease.address, type: 'dynamic', location });
   }
   return leases;
 }

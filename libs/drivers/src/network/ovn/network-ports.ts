@@ -61,8 +61,8 @@ export class NetworkPorts<Nic extends NicReservation = NicReservation> {
     return this.nics.filter((nic) => !this.addresses.has(nic));
   }
 
-  /** Empty for a NIC without an address. @param project The network's. */
-  portsOf(nics: readonly Nic[], project: string): OvnPort[] {
+  /** Empty for a NIC without an address. */
+  portsOf(nics: readonly Nic[], { project, overlay }: Pick<NetworkSpec, 'project' | 'overlay'>): OvnPort[] {
     return nics.flatMap((nic) => {
       const addresses = this.addresses.get(nic);
       if (addresses === undefined) return [];
@@ -70,7 +70,8 @@ export class NetworkPorts<Nic extends NicReservation = NicReservation> {
       const dnsName = nic.dnsName.endsWith(`.${project}`) ? nic.dnsName.slice(0, nic.dnsName.indexOf('.')) : nic.dnsName;
       const config = canonicalConfig(nic.config ?? {});
       const parent = config['nested'] ? { parent: this.nameOf({ ...nic, device: config['nested'] }) } : {};
-      return { name: this.nameOf(nic), dnsName, hwaddr: nic.hwaddr, config, ...addresses, ...parent };
+      const own = overlay?.hasProjectDomains === true && dnsName.includes('.') ? { project: dnsName.slice(dnsName.indexOf('.') + 1) } : {};
+      return { name: this.nameOf(nic), dnsName, ...own, hwaddr: nic.hwaddr, config, ...addresses, ...parent };
     });
   }
 }

@@ -150,3 +150,20 @@ test('an unknown subject allows nobody and blocks everybody, and a peer without 
   expect(matchOf('drop', '@n/pending')).toBeUndefined();
   expect(matchOf('allow', '@n/up')).toBe(`${toGroup} && (ip4.src == $incus_net9_routes_ip4 || ip6.src == $incus_net9_routes_ip6)`);
 });
+
+test("the port of a different project searches only that project's domain", () => {
+  const guest = { ...b, dnsName: 'b.shop', project: 'shop' };
+  const config = { 'dns.search': 'incus,example.org', 'ipv6.address': 'fd42::1/64' };
+  const wanted = networkRows(network([a, guest], config));
+  const optionsOf = (name: string): string => {
+    const [row] = wanted.find(({ key }) => key === name)?.refs?.['dhcpv4_options'] ?? [];
+    return JSON.stringify(wanted.find(({ key }) => key === row?.key)?.columns['options']);
+  };
+  expect(optionsOf('a')).toContain('\\"incus,example.org\\"');
+  expect(optionsOf('b')).toContain('\\"shop.incus,example.org\\"');
+  expect(JSON.stringify(wanted)).not.toContain('dnssl');
+  const rows = new Rows();
+  rows.apply(networkRows(network([a])));
+  rows.apply(singlePortRows(network([guest]), guest));
+  expect(rows.apply(networkRows(network([a, guest])))).toBe(0);
+});

@@ -1,19 +1,10 @@
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { ovsdbMap, ovsdbSet } from '../../ovsdb/ovsdb-values.js';
 import { formatCidr, formatIp, parseCidr, type IpFamily, type IpInterface } from '../addresses/ip-address.js';
-import { durationSeconds } from '@incus/api/values/durations.js';
-import {
-  type OvnSubnet,
-  dnsDomain,
-  hasDhcp,
-  nameServers,
-  outsideAddress,
-  searchDomains,
-  subnetsOf,
-  uplinkGateway,
-} from './ovn-addresses.js';
+import { type OvnSubnet, hasDhcp, nameServers, outsideAddress, searchDomains, subnetsOf, uplinkGateway } from './ovn-addresses.js';
 import { groupRows, serviceRows } from './ovn-acl-rows.js';
 import { balancerRows, isForRouter } from './ovn-balancer-rows.js';
+import { dhcpRows } from './ovn-dhcp-rows.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnNetwork } from './ovn-network.js';
 import { peerRows, policy } from './ovn-peer-rows.js';
@@ -29,7 +20,12 @@ export const namesIn = (rows: readonly WantedRow[], table: string): RowName[] =>
 export function networkRows(network: OvnNetwork): WantedRow[] {
   const names = ovnNames(network.id);
   const subnets = subnetsOf(network.config);
-  const parts = [...dhcpRows(network, names, subnets), ...peerRows(network, names), ...balancerRows(network, names)];
+  const projects = new Set([undefined, ...network.ports.map(({ project }) => project)]);
+  const parts = [
+    ...[...projects].flatMap((project) => dhcpRows(network, project)),
+    ...peerRows(network, names),
+    ...balancerRows(network, names),
+  ];
   const ports = network.ports.flatMap((port) => portRows(network, port));
   const services = serviceRows(network, names, subnets);
   const hasRouter = subnets.length > 0;
@@ -201,46 +197,6 @@ function chassisPriority(network: number, member: number): number {
   return mixed >>> 17;
 }
 
-function dhcpRows(network: OvnNetwork, names: OvnNames, subnets: readonly OvnSubnet[]): WantedRow[] {
-  return subnets
-    .filter(({ family }) => hasDhcp(network.config, family))
-    .map(({ family, subnet, address }) =>
-      wantedRow('DHCP_Options', names.row('dhcp', family), {
-        cidr: subnet,
-        options: ovsdbMap(family === 4 ? dhcp4(network, address) : dhcp6(network)),
-      }),
-    );
-}
-
-function dhcp4(network: OvnNetwork, router: string): Record<string, string> {
-  const { config, hwaddr } = network;
-  const servers = nameServers(network, 4);
-  const gateway = config['ipv4.dhcp.gateway'] || router;
-  const routes = config['ipv4.dhcp.routes'] ?? '';
-  return {
-    server_id: router,
-    server_mac: hwaddr,
-    ...(gateway === 'none' ? {} : { router: gateway }),
-    lease_time: String(durationSeconds(config['ipv4.dhcp.expiry'] || '1h') ?? 3600),
-    mtu: config['bridge.mtu'] || '1500',
-    domain_name: JSON.stringify(dnsDomain(config)),
-    domain_search_list: JSON.stringify(searchDomains(config)),
-    ...(servers.length === 0 ? {} : { dns_server: `{${servers.join(',')}}` }),
-    ...(isTrue(config['ipv4.l3only']) ? { netmask: '255.255.255.255' } : {}),
-    ...(routes === '' ? {} : { classless_static_route: `{${routes}}` }),
-  };
-}
-
-function dhcp6(network: OvnNetwork): Record<string, string> {
-  const servers = nameServers(network, 6);
-  return {
-    server_id: network.hwaddr,
-    domain_search: JSON.stringify(searchDomains(network.config)),
-    ...(servers.length === 0 ? {} : { dns_server: `{${servers.join(',')}}` }),
-    ...(isTrue(network.config['ipv6.dhcp.stateful']) ? {} : { dhcpv6_stateless: 'true' }),
-  };
-}
-
 /** The options of the router's IPv6 advertisements. */
 function advertisement(network: OvnNetwork, subnets: readonly OvnSubnet[]): Record<string, string> {
   const { config } = network;
@@ -253,7 +209,8 @@ function advertisement(network: OvnNetwork, subnets: readonly OvnSubnet[]): Reco
     min_interval: '30',
     max_interval: '60',
     mtu: config['bridge.mtu'] || '1500',
-    dnssl: searchDomains(config),
+    // Advertisements reach the instances of all projects.
+    ...(network.ports.some(({ project }) => project !== undefined) ? {} : { dnssl: searchDomains(config) }),
     ...(server === undefined ? {} : { rdnss: server }),
   };
 }

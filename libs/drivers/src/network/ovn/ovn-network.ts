@@ -40,6 +40,8 @@ export interface OvnPort {
   /** The name of the logical switch port. */
   readonly name: string;
   readonly dnsName: string;
+  /** Of an instance that is not in the network's project. It searches its project's domain instead of the network's. */
+  readonly project?: string | undefined;
   readonly hwaddr: string;
   readonly ipv4: string | undefined;
   readonly ipv6: string | undefined;

@@ -2,6 +2,7 @@ import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { ovsdbMap, type OvsdbRow, ovsdbSet, setStrings } from '../../ovsdb/ovsdb-values.js';
 import { formatIp, parseCidr, parseIp, reverseName, type IpAddress, type IpFamily } from '../addresses/ip-address.js';
 import { groupRows } from './ovn-acl-rows.js';
+import { dhcpKey, dhcpRows } from './ovn-dhcp-rows.js';
 import { ovnNames, type OvnNames } from './ovn-names.js';
 import type { OvnNetwork, OvnPort } from './ovn-network.js';
 import { dnsDomain, hasDhcp } from './ovn-addresses.js';
@@ -49,7 +50,7 @@ export function portRows(network: OvnNetwork, port: OvnPort): WantedRow[] {
   const { config } = network;
   const { routes, proxied } = portPart(network, port);
   const addresses = [port.ipv4, port.ipv6].filter((address) => address !== undefined);
-  const dhcp = (family: IpFamily) => (hasDhcp(config, family) ? [rowName('DHCP_Options', names.row('dhcp', family))] : []);
+  const dhcp = (family: IpFamily) => (hasDhcp(config, family) ? [rowName('DHCP_Options', dhcpKey(network, family, port.project))] : []);
   const targetOf = (route: string): string | undefined => (parseCidr(route)?.address.family === 4 ? port.ipv4 : port.ipv6);
   return [
     wantedRow(
@@ -120,6 +121,7 @@ export function singlePortRows(network: OvnNetwork, port: OvnPort): WantedRow[] 
   });
   const ports = named('Logical_Switch_Port');
   return [
+    ...(port.project === undefined ? [] : dhcpRows(network, port.project)),
     ...rows,
     part('Logical_Switch', names.insideSwitch, { joins: { ports, dns_records: named('DNS'), qos_rules: named('QoS') } }),
     part('Logical_Router', names.router, { joins: { static_routes: named('Logical_Router_Static_Route'), nat: named('NAT') } }),

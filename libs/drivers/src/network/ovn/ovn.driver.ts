@@ -140,7 +140,7 @@ export class OvnDriver implements NetworkDriver {
         if (ports.unstored.size > 0) return undefined;
         ({ unaddressed } = ports);
         return networkRows({
-          ...this.networkOf(spec, ports.portsOf(nics, spec.project)),
+          ...this.networkOf(spec, ports.portsOf(nics, spec)),
           chassis: gatewaysOf(own, spec, here),
           externalPorts: externalPortsOf(own, spec, here.member, external),
           transits: links.map((link) => this.transits.current(own, link)),
@@ -157,7 +157,7 @@ export class OvnDriver implements NetworkDriver {
     const { unaddressed } = new NetworkPorts(own, stored.spec()?.config ?? {}, nics);
     const [lost] = ports.unaddressed.slice(unaddressed.length);
     if (lost !== undefined) throw noAddressFor(lost);
-    const rows = networkRows(this.networkOf(proposed, ports.portsOf(nics, proposed.project)));
+    const rows = networkRows(this.networkOf(proposed, ports.portsOf(nics, proposed)));
     own.transaction([...changesOf(own, rows), ...surplusOfNetwork(own, rows)]);
   }
 
@@ -215,7 +215,7 @@ export class OvnDriver implements NetworkDriver {
     const known = this.stored(spec, []).nics();
     const at = known.findIndex((other) => portName(spec.id, other) === name);
     const ports = new NetworkPorts(own, spec.config, at < 0 ? [...known, nic] : known.with(at, nic));
-    const [port] = ports.portsOf([nic], spec.project);
+    const [port] = ports.portsOf([nic], spec);
     if (port === undefined) throw noAddressFor(nic);
     own.transaction(changesOf(own, singlePortRows(this.networkOf(spec, [port]), port)));
   }
@@ -232,7 +232,7 @@ export class OvnDriver implements NetworkDriver {
         if (spec === undefined || found === undefined) return [];
         const ports = new NetworkPorts(own, spec.config, nics);
         if (ports.unstored.has(found)) return undefined;
-        const [port] = ports.portsOf([found], spec.project);
+        const [port] = ports.portsOf([found], spec);
         if (port === undefined) throw noAddressFor(found);
         const others = ports.present.filter((other) => other.name !== name);
         // The northbound database was lost, or a fixed address was taken from a different NIC.

@@ -13,7 +13,7 @@ const directory = mkdtempSync(join(tmpdir(), 'incus-ts-compose-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const HOST: ComposeHost = {
-  ...{ pool: 'pool', searchDomains: '', needsOneMember: false, isLocal: true },
+  ...{ pool: 'pool', needsOneMember: false, isLocal: true },
   sourceOf: async (alias) => ({ type: 'image', alias, certificate: '', allow_inconsistent: false }),
 };
 

@@ -112,7 +112,6 @@ class Translation {
       printWarning(alias.problem(`the instance is named ${quoted(key)}, by which other services reach it`));
     const depth = this.depthOf(key);
     const config = {
-      ...(context.searchDomains === '' ? {} : { 'oci.dns.search': context.searchDomains }),
       ...(context.needsOneMember ? { 'placement.label': set, 'placement.policy': 'together', 'placement.enforcement': 'required' } : {}),
       // After a reboot, too, a service starts after those that it depends on.
       ...(depth === 0 ? {} : { 'boot.autostart.priority': String(-depth), 'boot.stop.priority': String(depth) }),

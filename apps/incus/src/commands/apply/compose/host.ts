@@ -11,8 +11,6 @@ import { imageSources } from '../image-sources.js';
 export interface ComposeHost {
   /** The pool of the default profile's root disk. Empty: it has none. */
   readonly pool: string;
-  /** The DNS domains in which services find each other, unless that is the one that DHCP offers. */
-  readonly searchDomains: string;
   /** Whether services reach each other only on the same member. */
   readonly needsOneMember: boolean;
   /** Whether paths of the client are paths of the server. */
@@ -32,12 +30,10 @@ export async function composeHost(cli: Cli, client: IncusClient, remote: string)
   const devices = Object.values((await client.get<Profile>('/1.0/profiles/default')).value.devices ?? {});
   const attached = devices.find(({ type, network }) => type === 'nic' && network)?.['network'];
   const network = attached === undefined ? undefined : (await ifFound(client.get<Network>(path`/1.0/networks/${attached}`)))?.value;
-  const [project, domain] = [client.project || 'default', network?.config?.['dns.domain'] || 'incus'];
   const byRemote = imageSources(cli, client, remote);
   const isClustered = await client.isClustered();
   return {
     pool: devices.find((device) => device['type'] === 'disk' && device['path'] === '/')?.['pool'] ?? '',
-    searchDomains: network?.type === 'bridge' && project !== 'default' ? `${project}.${domain},${domain}` : '',
     needsOneMember: isClustered && network?.type === 'bridge',
     isLocal: client.transport.socketPath !== '' && !isClustered,
     sourceOf: memoized(async (reference: string) => {

@@ -1,0 +1,40 @@
+import { type FSWatcher, watch } from 'node:fs';
+import { basename, dirname } from 'node:path';
+
+/** dnsmasq empties its lease file and writes it again. */
+const WRITTEN_MS = 10;
+/** A file that still looks cut off after this long is taken as it is. */
+const DOUBT_MS = 300;
+
+/** Reports the content of a lease file after dnsmasq has changed it. */
+export class LeaseWatch {
+  private readonly watcher: FSWatcher;
+  private due: NodeJS.Timeout | undefined;
+
+  constructor(
+    path: string,
+    private readonly read: () => string,
+    private readonly changed: (text: string) => void,
+    private readonly failed: (error: unknown) => void,
+  ) {
+    this.watcher = watch(dirname(path), { persistent: false }, (_, name) => {
+      if (name === basename(path)) this.due ??= setTimeout(() => this.look(false), WRITTEN_MS).unref();
+    }).on('error', failed);
+  }
+
+  close(): void {
+    clearTimeout(this.due);
+    this.watcher.close();
+  }
+
+  private look(isLast: boolean): void {
+    this.due = undefined;
+    try {
+      const text = this.read();
+      if (isLast || text.endsWith('\n')) this.changed(text);
+      else this.due = setTimeout(() => this.look(true), DOUBT_MS).unref();
+    } catch (error) {
+      this.failed(error);
+    }
+  }
+}
