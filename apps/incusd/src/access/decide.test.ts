@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { type Asked, authorize } from './decide.js';
 import { DEFAULT_PROJECT, type Caller, type Identity } from './caller.js';
-import { losesRights } from './replicated-trust.js';
+import { losesRights } from './trust.js';
 
 const caller = (identity: Identity, project = DEFAULT_PROJECT, allProjects = false): Caller => ({
   identity,

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
+import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
 import { quote } from '@incus/api/values/go-text.js';
 import {
   AUTH_GROUP_TABLES,
@@ -11,7 +12,7 @@ import {
 import { type AuthTokenRecord, authTokensByHash } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { RolesOfGroups } from './caller.js';
+import type { Limits, RolesOfGroups } from './caller.js';
 import { UNLIMITED } from './engines.js';
 import type { ObjectType, Role } from './entitlements.js';
 import { type GrantedRole, GrantedRoles, losesRoles } from './granted-roles.js';
@@ -32,7 +33,7 @@ export interface Subject {
 interface Known {
   readonly groups: ReadonlyMap<string, AuthGroupRecord>;
   readonly tokens: ReadonlyMap<string, AuthTokenRecord>;
-  readonly tokenNames: ReadonlySet<string>;
+  readonly tokenIds: ReadonlyMap<string, number>;
 }
 
 /**
@@ -45,6 +46,7 @@ export class GroupRights {
   private readonly roles = new Map<string, RolesOfGroups>();
   private readonly connections = new TlsConnections();
   private readonly admitted = new Map<string, { readonly subject: Subject; readonly roles: RolesOfGroups | undefined }>();
+  private readonly subjects = new WeakMap<IncomingMessage, Subject>();
 
   constructor(private readonly store: Store) {
     store.watch(
@@ -66,8 +68,30 @@ export class GroupRights {
     // What is known is kept up to date by every change.
     const known = this.admitted.get(key) ?? { subject, roles: this.rolesOf(subject) };
     this.admitted.set(key, known);
+    this.subjects.set(request, subject);
     this.connections.use(key, request, response);
     return known.roles;
+  }
+
+  /** As `TrustStore.limitsOf`, for a client without a certificate. @param forwarded Its roles as a different member found them. */
+  follower(
+    { protocol, username: name }: EventLifecycleRequestor,
+    request: IncomingMessage,
+    forwarded: RolesOfGroups | undefined,
+  ): (() => Limits | undefined) | undefined {
+    const subject = protocol === 'token' || protocol === 'user' ? ({ kind: protocol, name } as const) : this.subjects.get(request);
+    // Only the first member knows the claims of an OIDC login.
+    if (subject === undefined) return forwarded && (() => ({ roles: this.of(forwarded.groups) }));
+    const tokenId = (): number | undefined => (protocol === 'token' ? this.current().tokenIds.get(name) : undefined);
+    const admittedId = tokenId();
+    return () => {
+      const roles = this.rolesNow(subject);
+      return roles === 'none' || tokenId() !== admittedId ? undefined : { roles };
+    };
+  }
+
+  ofCertificate(fingerprint: string): RolesOfGroups | undefined {
+    return this.rolesOf({ kind: 'tls', name: fingerprint });
   }
 
   /** @param secretHash Hex SHA-256 of what the program showed. */
@@ -103,7 +127,7 @@ export class GroupRights {
       if (refusal !== undefined) throw new Fault('forbidden', refusal);
       if (route !== 'groups' && route !== 'openfga') return undefined;
     }
-    if (kind === 'token' && !this.current().tokenNames.has(name)) throw new Fault('forbidden', `Token ${quote(name)} was deleted`);
+    if (kind === 'token' && !this.current().tokenIds.has(name)) throw new Fault('forbidden', `Token ${quote(name)} was deleted`);
     const isIn = ({ members }: AuthGroupRecord): boolean =>
       members.some(
         (member) =>
@@ -121,7 +145,7 @@ export class GroupRights {
       return {
         groups: new Map(listAuthGroups(view).map((group) => [group.name, group])),
         tokens,
-        tokenNames: new Set([...tokens.values()].map(({ name }) => name)),
+        tokenIds: new Map([...tokens.values()].map(({ name, id }) => [name, id])),
       };
     });
     return this.known;

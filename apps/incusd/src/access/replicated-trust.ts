@@ -11,6 +11,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
 import type { Log } from '../log.js';
 import type { Authority } from './authority.js';
+import type { Caller, Limits } from './caller.js';
 import { ClientRoutes } from './client-routes.js';
 import { GroupRights } from './group-rights.js';
 import { limitedKeys, publicKeyOf } from './limited-keys.js';
@@ -18,7 +19,7 @@ import { OpenFgaRights } from './openfga/openfga-rights.js';
 import { peerCertificate } from './peer-certificate.js';
 import { ScriptletRights } from './scriptlet/scriptlet-rights.js';
 import { TlsConnections } from './tls-connections.js';
-import type { Rights, TrustStore } from './trust.js';
+import { losesRights, type Rights, type TrustStore } from './trust.js';
 
 /** Tables whose change may change somebody's rights. */
 const TABLES: ReadonlySet<string> = new Set([
@@ -81,6 +82,21 @@ export class ReplicatedTrust implements TrustStore {
     if (rights === undefined || rights.isMember === true || rights.isApplicant === true) return undefined;
     this.connections.use(fingerprint, request, response);
     return rights;
+  }
+
+  limitsOf({ identity, requestor }: Caller, request: IncomingMessage): (() => Limits | undefined) | undefined {
+    if (identity.kind === 'unix' || identity.kind === 'anonymous') return undefined;
+    const { protocol, username: name } = requestor;
+    const ofOpenFga = identity.roles?.person === undefined ? undefined : { roles: identity.roles };
+    if (protocol !== 'tls') return ofOpenFga === undefined ? this.groups.follower(requestor, request, identity.roles) : undefined;
+    if (this.rights.get(name)?.isApplicant === true) return undefined;
+    const isKnown = this.rights.has(name);
+    return () => {
+      const rights = this.rights.get(name);
+      if (rights === undefined) return !isKnown && this.trustsAuthority ? {} : undefined;
+      const { projects } = rights;
+      return ofOpenFga ?? { projects, roles: projects === undefined ? undefined : this.groups.ofCertificate(name) };
+    };
   }
 
   isMember(fingerprint: string): boolean {
@@ -158,11 +174,4 @@ export class ReplicatedTrust implements TrustStore {
       return new Map<string, Rights>([...applicants, ...certificateRights(view, 'client'), ...rights]);
     });
   }
-}
-
-export function losesRights(before: Rights, after: Rights | undefined): boolean {
-  if (after === undefined) return true;
-  if (after.projects === undefined) return false;
-  const { projects } = after;
-  return before.projects === undefined || [...before.projects].some((project) => !projects.has(project));
 }

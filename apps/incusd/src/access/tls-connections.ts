@@ -62,7 +62,7 @@ export class TlsConnections {
 }
 
 function end(socket: Socket, { request, response }: Connection): void {
-  if (request === undefined || response === undefined || !isTrustChange(request)) return void socket.destroy();
+  if (request?.complete !== true || response === undefined || !isTrustChange(request)) return void socket.destroy();
   if (!response.headersSent) response.setHeader('connection', 'close');
   response.once('close', () => socket.destroySoon());
 }

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { port } from '../port.js';
+import type { Caller, Limits } from './caller.js';
 import type { ClientRoutes } from './client-routes.js';
 import type { GroupRights } from './group-rights.js';
 import type { OpenFgaRights } from './openfga/openfga-rights.js';
@@ -31,6 +32,12 @@ export interface TrustStore {
   admit(fingerprint: string, request: IncomingMessage, response: ServerResponse | undefined): Rights | undefined;
   /** As {@link admit}, for a client certificate whose key signed something that the request shows. */
   admitKey(fingerprint: string, request: IncomingMessage, response: ServerResponse | undefined): Rights | undefined;
+  /**
+   * Follows the rights of the client behind a request, also a forwarded one.
+   * @returns A function for its present limits, which returns undefined once its access is revoked. Undefined if the database does not
+   * decide about this caller.
+   */
+  limitsOf(caller: Caller, request: IncomingMessage): (() => Limits | undefined) | undefined;
   isMember(fingerprint: string): boolean;
   /** @returns What the holder of a certificate for metrics may see; undefined for any other certificate. */
   measuring(fingerprint: string): Rights | undefined;
@@ -42,3 +49,10 @@ export interface TrustStore {
   effectiveProject(project: string, feature: ProjectFeature): string;
 }
 export const TrustStore = port('TrustStore');
+
+export function losesRights(before: Rights, after: Rights | undefined): boolean {
+  if (after === undefined) return true;
+  if (after.projects === undefined) return false;
+  const { projects } = after;
+  return before.projects === undefined || [...before.projects].some((project) => !projects.has(project));
+}

@@ -12,6 +12,7 @@ import {
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { ConfirmedMs } from '@incus/base/clock.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
+import { requireRights } from '../access/commit-rights.js';
 import type { Loop } from '../loop.js';
 import type { Operation } from '../operations/operation.js';
 import { OperationsService } from '../operations/operations.service.js';
@@ -72,7 +73,10 @@ export class CertificateTokens {
     )?.toISOString();
     const { name, description, restricted } = post;
     const token = { secretHash: hashSecret(secret), name, description, restricted, projects: post.projects ?? [], expiresAt };
-    const id = await this.store.transaction(async (tx) => insertCertificateToken(tx, token));
+    const id = await this.store.transaction(async (tx) => {
+      requireRights(tx, caller.requestor);
+      return insertCertificateToken(tx, token);
+    });
     return this.show(caller, { ...token, id }, secret, { ...post, projects: [...token.projects] });
   }
 

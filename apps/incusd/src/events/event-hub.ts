@@ -4,6 +4,7 @@ import { pathEscape } from '@incus/api/values/go-url.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { AnnouncedEvent, Commit, CommittedEvent } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT, projectQuery, type Caller } from '../access/caller.js';
+import { requireRights } from '../access/commit-rights.js';
 import { withoutSecretMetadata } from '../access/operation-rights.js';
 import { clock } from '../clock.js';
 import { port } from '../port.js';
@@ -189,5 +190,6 @@ export function lifecycleEvent(
     // 6.0 names its object in events about instances themselves, and nowhere else.
     ...(isInstance ? { name: name ?? path[1], project } : {}),
   };
-  return { project: project === '' ? DEFAULT_PROJECT : project, lifecycle };
+  const event = { project: project === '' ? DEFAULT_PROJECT : project, lifecycle };
+  return caller === undefined ? event : { ...event, check: (view) => requireRights(view, caller.requestor, { action, path, project }) };
 }

@@ -3,10 +3,12 @@ import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
 import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
+import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { relayTcp } from '@incus/client/tcp-relay.js';
+import { requireMemberAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { findNode, findNodeById, type NodeRecord, nodesNow, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findRemoteVolume, sharedDriverOf, type RemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
 import { membersOfVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
@@ -118,6 +120,10 @@ export class MemberRouter {
       if (target === '' && isVolume) return this.ownerOfVolume(view, method, caller.project, name ?? '', rest);
       const isBucket = collection === 'storage-pools' && rest[0] === 'buckets' && Boolean(rest[1]);
       if (target === '' && isBucket) return ownerOfBucket(view, caller.project, name ?? '', rest);
+      const isNewData = collection === 'storage-pools' && method === 'POST' && !isBucket && !isVolume;
+      const chosen =
+        isNewData && (rest[0] === 'buckets' || rest[0] === 'volumes') && this.memberForNewData(view, caller, name ?? '', rest[0], target);
+      if (chosen) return chosen;
       const isRestore = collection === 'x-backup-repositories' && rest[2] === 'restore';
       if (target !== '' && (collection === 'instances' || isRestore) && method === 'POST') checkTarget(view, caller, target);
       if (target === '' || target.startsWith('@') || (collection === 'instances' && method !== 'POST')) return undefined;
@@ -146,6 +152,22 @@ export class MemberRouter {
     const holder = volume && this.store.readNow((view) => findNodeById(view, volume.nodeId ?? 0));
     if (volume === undefined || holder === undefined || !this.isOffline(holder)) return undefined;
     return this.store.transaction(async (tx) => takeFromOffline(tx, volume, this.thisMember.id));
+  }
+
+  /**
+   * Keeps the buckets and custom volumes of a project on the members that it may use. A volume may name its member even where instances
+   * may not, because it has to be beside its instance.
+   * @returns A member for a request without a target, if the project is limited to some. @throws Fault `forbidden`
+   */
+  private memberForNewData(view: View, caller: Caller, pool: string, kind: 'buckets' | 'volumes', target: string): NodeRecord | undefined {
+    const groups = allowedGroups(findProject(view, caller.project)?.config ?? {});
+    if (kind === 'buckets' && target !== '') checkTarget(view, caller, target);
+    if (groups === undefined || sharedDriverOf(view, pool) !== undefined) return undefined;
+    const allowed = nodesNow(this.store).filter((node) => !isWitness(node) && node.groups.some((group) => groups.includes(group)));
+    const chosen =
+      target === '' ? (allowed.find(({ id }) => id === this.thisMember.id) ?? allowed.find((node) => this.isServing(node))) : undefined;
+    requireMemberAllowed(view, caller.project, (chosen ?? findNode(view, target) ?? this.thisMember).id);
+    return chosen;
   }
 
   /** One member makes all changes to a custom volume in a remote pool, whatever the target. @returns Undefined while it is offline. */

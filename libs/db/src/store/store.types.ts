@@ -10,10 +10,12 @@ export type Revision = number;
 export interface AnnouncedEvent {
   readonly project: string;
   readonly lifecycle: EventLifecycle;
+  /** Runs in the transaction that announces it, and is not stored. @throws Fault, which rolls the transaction back */
+  readonly check?: (view: View) => void;
 }
 
 /** An announced event on its way through the history, so that whoever hears of it later hears the same. */
-export interface CommittedEvent extends AnnouncedEvent {
+export interface CommittedEvent extends Omit<AnnouncedEvent, 'check'> {
   /** Milliseconds since 1970 by the clock of the member that made the change. */
   readonly atMs: number;
   /** That member's name. */

@@ -20,15 +20,19 @@ export function txOf(
     invariant(!isOver(), 'a transaction is not used after its end');
     return writer;
   };
-  return {
+  const tx: Tx = {
     all: (sql, ...params) => open().all(sql, ...params),
     get: (sql, ...params) => open().get(sql, ...params),
     revision,
     manager: dataSource.manager,
     run: (sql, ...params) => open().run(sql, ...params),
     nextId,
-    emit: (event) => void events.push({ ...event, atMs: Date.now(), location: location?.() ?? 'none' }),
+    emit: ({ check, ...event }) => {
+      check?.(tx);
+      events.push({ ...event, atMs: Date.now(), location: location?.() ?? 'none' });
+    },
   };
+  return tx;
 }
 
 interface TxParts {

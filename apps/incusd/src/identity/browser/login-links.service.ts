@@ -11,6 +11,7 @@ import {
   insertAuthLoginLink,
 } from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { requireRights } from '../../access/commit-rights.js';
 import { clock } from '../../clock.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { HttpsListener } from '../../server/https-listener.js';
@@ -45,6 +46,7 @@ export class LoginLinksService {
     const lifetimeMs = this.lifetimeMs(visitor, expiry, now);
     const expiresAt = new Date(now.getTime() + LINK_LIFETIME_MS).toISOString();
     const id = await this.store.transaction(async (tx) => {
+      requireRights(tx, visitor.caller.requestor);
       const holder = isOwn ? ownHolder(tx, visitor) : namedHolder(tx, identity);
       const login = currentLogin(tx, visitor, now.toISOString());
       const parent = login !== undefined && idOf(login) === idOf(holder) ? login : undefined;

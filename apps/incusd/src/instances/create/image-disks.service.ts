@@ -3,6 +3,8 @@ import { faultFrom, invalid } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
 import { furtherDisksOf } from '@incus/drivers/image/foreign/further-disks.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { demandInProject } from '../../access/authorizer.js';
@@ -11,6 +13,7 @@ import type { Operation } from '../../operations/operation.js';
 import { stepProgress } from '../../operations/step-progress.js';
 import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
 import { VolumeImportService } from '../../storage/volume-exports/volume-import.service.js';
+import { StoreOf } from '../../store.port.js';
 
 /** The boot disk is the first. */
 const deviceName = (index: number): string => `image-disk${index + 2}`;
@@ -34,6 +37,7 @@ export async function requireImageDisks(files: ImageFiles, instance: string, dev
 @Injectable()
 export class ImageDisks {
   constructor(
+    @StoreOf private readonly store: Store,
     @Inject(VolumeImportService) private readonly imports: VolumeImportService,
     @Inject(StorageVolumesService) private readonly volumes: StorageVolumesService,
   ) {}
@@ -50,7 +54,8 @@ export class ImageDisks {
     const show = stepProgress(operation, 'create_instance_from_image_unpack_progress');
     for (const { disk, number, device } of await unclaimedDisks(files, vm.devices)) {
       try {
-        demandInProject(caller, 'can_create_storage_volumes', caller.project);
+        const home = await this.store.read((view) => effectiveProject(view, caller.project, 'storage.volumes'));
+        for (const project of [caller.project, home]) demandInProject(caller, 'can_create_storage_volumes', project);
         const name = this.imports.freeName(caller, pool, `${vm.name}-disk${number}`);
         const onProgress = (share: number): void => show(`Unpacking disk ${number}`, share);
         await this.imports.createFromDisk(caller, { pool, name }, disk, { onProgress, signal });

@@ -14,6 +14,7 @@ import {
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, link } from '../../access/caller.js';
+import { requireRights } from '../../access/commit-rights.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
@@ -108,6 +109,7 @@ export class InstanceSnapshotsService {
         await this.kind.exclusive(instance, () =>
           this.store.transaction(async (tx) => {
             if (findInstanceSnapshotById(tx, snapshot.id) === undefined) throw this.kind.missing();
+            requireRights(tx, caller.requestor);
             await setSnapshotExpiry(tx, snapshot.id, expiry.expiresAt);
           }),
         );

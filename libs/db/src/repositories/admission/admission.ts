@@ -95,6 +95,7 @@ export function admitVolume(view: View, after: JudgedVolume, before?: StorageVol
 
 /** Judges a bucket that is created or changed. It counts like a custom volume. @throws Fault `invalid` */
 export function admitBucket(view: View, after: Omit<BucketRecord, 'id' | 'location'>, before?: BucketRecord): void {
+  if (before === undefined && after.nodeId !== null) requireMemberAllowed(view, after.project, after.nodeId);
   requireVolumeOptions(view, after, before?.config);
   const volume = { before: before && ({ ...before, kind: 'bucket' } as const), after: { ...after, kind: 'bucket' } as const };
   requireProjectRules(view, after.project, `bucket ${before === undefined ? 'creation' : 'update'}`, { volume });

@@ -1,0 +1,100 @@
+/**
+ * The second check of a request's rights, inside each transaction that writes for it. Every such transaction announces an event with the
+ * request's requestor, and `lifecycleEvent` attaches the check. See docs/decisions/0074-rights-at-the-commit.md.
+ */
+import type { IncomingMessage } from 'node:http';
+import { Fault, faultFrom } from '@incus/base/fault.js';
+import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
+import { rightsRowsOf } from '@incus/db/repositories/access/rights-rows.js';
+import type { View } from '@incus/db/store/store.js';
+import { authorizerOf, demand } from './authorizer.js';
+import type { Caller, Limits } from './caller.js';
+import { type Asked, authorize } from './decide.js';
+import { projectObject } from './entitlements.js';
+import { losesRoles } from './granted-roles.js';
+import { UNLIMITED } from './engines.js';
+import { type Need, needOf } from './needs.js';
+import { losesRights, type TrustStore } from './trust.js';
+
+/** What a transaction says that it does. */
+export interface Write {
+  readonly action: string;
+  /** Below /1.0. */
+  readonly path: readonly string[];
+  /** Empty for an object of the server. */
+  readonly project: string;
+}
+
+/** These record what has happened on the host already. A refusal would only make the database wrong. */
+const REPORTS = /^(instance-(started|stopped|shutdown|restarted|paused|resumed)|cluster-member-(evacuated|restored))$/;
+
+class AdmittedRequest {
+  /** A request that fails may delete these again, whatever has become of its rights. */
+  private readonly created = new Set<string>();
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly asked: Asked,
+    private readonly trust: TrustStore,
+    private readonly limits: { readonly before: Limits; readonly now: () => Limits | undefined },
+  ) {}
+
+  require(view: View, write: Write | undefined): void {
+    const object = JSON.stringify([write?.project, write?.path]);
+    if (write !== undefined && (REPORTS.test(write.action) || (write.action.endsWith('-deleted') && this.created.has(object)))) return;
+    const reduced = this.reducedCaller(view);
+    try {
+      if (reduced !== undefined) authorize(reduced, this.asked, (project, feature) => this.trust.effectiveProject(project, feature));
+      if (write !== undefined) demandWrite(reduced ?? this.caller, write, reduced !== undefined);
+    } catch (cause) {
+      throw reduced === undefined ? cause : faultFrom('Your permissions were reduced during the request', cause);
+    }
+    if (write?.action.endsWith('-created') === true) this.created.add(object);
+  }
+
+  /** @returns Undefined if the caller has lost nothing. */
+  private reducedCaller(view: View): Caller | undefined {
+    const { identity, requestor } = this.caller;
+    const { before } = this.limits;
+    // Certification repeats this read, so a revocation that a different member commits first is a conflict.
+    rightsRowsOf(view, requestor.username, before.roles?.groups ?? []);
+    const now = this.limits.now();
+    if (now === undefined) throw new Fault('forbidden', 'Your access was revoked during the request');
+    const [former, present] = [before.roles?.authorizer, now.roles?.authorizer];
+    const hasLostRoles = former === undefined || present === undefined ? former !== present : losesRoles(former, present);
+    if (!hasLostRoles && !losesRights({ projects: before.projects }, { projects: now.projects })) return undefined;
+    return { ...this.caller, identity: { ...identity, ...now } as Caller['identity'] };
+  }
+}
+
+/** The path of the request has been judged for its own project only. */
+function demandWrite(caller: Caller, { action, path, project }: Write, isReduced: boolean): void {
+  if (project === '' || project === caller.project || authorizerOf(caller) === UNLIMITED) return;
+  const creation = action.endsWith('-created') ? needOf('POST', path.slice(0, -1), false) : undefined;
+  // A launch caches its image in the project whose images the caller uses.
+  if (isCreation(creation) && creation.entitlement !== 'can_create_images') demand(caller, creation.entitlement, projectObject(project));
+  // Such a write was allowed for a project that the body names, or is a consequence of one in the caller's own.
+  if (isReduced) demand(caller, 'can_create_instances', projectObject(project));
+}
+
+const isCreation = (need: Need | undefined): need is Need => need?.type === 'project' && need.name === '';
+
+const admitted = new WeakMap<EventLifecycleRequestor, AdmittedRequest>();
+
+/** Call it for each request that `authorize` has let pass. */
+export function checkAgainAtCommit(caller: Caller, asked: Asked, request: IncomingMessage, trust: TrustStore): void {
+  const { method, path } = asked;
+  // Joining or leaving a cluster replaces the database, and the caller's certificate with it.
+  if (method === 'GET' || !path.startsWith('/1.0') || path === '/1.0/cluster') return;
+  const now = trust.limitsOf(caller, request);
+  const before = now?.();
+  if (now !== undefined && before !== undefined) admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }));
+}
+
+/**
+ * A transaction that announces an event needs no call.
+ * @throws Fault `forbidden` if the request of this requestor would be refused now, or writes to a project that is closed to it
+ */
+export function requireRights(view: View, requestor: EventLifecycleRequestor, write?: Write): void {
+  admitted.get(requestor)?.require(view, write);
+}
