@@ -1,5 +1,7 @@
 import type { RequestListener } from 'node:http';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
+import { TLSSocket } from 'node:tls';
 import { AuditTrail } from './audit/audit-trail.js';
 import { AuditJournal } from './audit/journal.js';
 import { Authority } from './access/authority.js';
@@ -25,6 +27,8 @@ import { DaemonMetrics } from './metrics/daemon-metrics.js';
 import { OperationsService } from './operations/operations.service.js';
 import { ServerConfigService } from './server/server-config.service.js';
 import { PeerEvents } from './cluster/peers/peer-events.js';
+import { fingerprintOf } from './http/identify.js';
+import { Strangers } from './http/strangers.js';
 import { Traffic } from './http/traffic.js';
 import { isPortOpen } from './member/open-port.js';
 import { ClockRecordFile } from './member/clock-record.js';
@@ -75,7 +79,8 @@ export async function createApplication(base: Base): Promise<Application> {
     operation: (id) => (operations().has(id) ? operations().get(id) : undefined),
   });
   const fullDisk = new FullDiskRequests(store, base.reserve, (id) => (operations().has(id) ? operations().get(id).done : undefined));
-  const upgrades = new Upgrades(trust, lifecycle, { router, config, credentials: logins, auditor, fullDisk });
+  const strangers = new Strangers();
+  const upgrades = new Upgrades(trust, lifecycle, { router, config, credentials: logins, auditor, fullDisk, strangers });
   upgrades.register(eventsRoute(events, store));
   let metrics: DaemonMetrics | undefined;
   const measured = (): DaemonMetrics => (metrics ??= http.nest.get<DaemonMetrics, DaemonMetrics>(DaemonMetrics));
@@ -85,18 +90,24 @@ export async function createApplication(base: Base): Promise<Application> {
   const traffic = new Traffic((id) => isWorkHere(id) || peerEvents.isRunning(id));
   const module = DaemonModule.of({ ...base, events, upgrades, peers, trustedClock, trust, logins, auditor });
   const http: HttpApp = await createHttpApp({
-    ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer, fullDisk, traffic },
+    ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer, fullDisk, traffic, strangers },
     memberName: () => (thisMember.isClustered ? thisMember.name : undefined),
     credentials: logins,
     repeated: new RepeatedRequests(store, thisMember, peers),
   });
   const routing = (request: never, response: never): void => {
     measured().noteWork();
+    strangers.serve(request, response);
     moveProofToHeader(request);
     http.fastify.routing(request, response);
   };
   const handlers = {
     request: routing,
+    accepted: (socket: Socket) => strangers.accept(socket),
+    connection: (socket: Socket) => {
+      // A burst of connections from other members must not count while their requests wait.
+      if (socket instanceof TLSSocket && trust.isMember(fingerprintOf(socket))) strangers.admit(socket);
+    },
     isTrustedProxy: (address: string) => isTrustedProxy(config, address),
     upgrade: (request: never, socket: never, head: never) => {
       moveProofToHeader(request);

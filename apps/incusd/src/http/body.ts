@@ -1,6 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { formatByteSizeIec } from '@incus/api/values/units.js';
+import { allowanceOf } from './body-allowance.js';
 import { JsonShape } from './json-shape.js';
 
 /**
@@ -33,7 +34,7 @@ export function requireBody(body: unknown): unknown {
 /** What is too large is read on for a while: a client that is cut off while it writes may never see why. */
 const OVERFLOW_BYTES_MAX = 8 * 1024 * 1024;
 
-/** @param look Sees every chunk as it comes. @throws Fault `too-large` */
+/** @param look Sees every chunk as it comes. @throws Fault `too-large`, `too-many` */
 export async function readAll(
   payload: AsyncIterable<Buffer> | Iterable<Buffer>,
   bytesMax = BODY_BYTES_MAX,
@@ -41,11 +42,17 @@ export async function readAll(
 ): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
-  for await (const chunk of payload) {
-    size += chunk.length;
-    look?.(chunk);
-    if (size <= bytesMax) chunks.push(chunk);
-    else if (size > bytesMax + OVERFLOW_BYTES_MAX) break;
+  const allowance = allowanceOf(payload);
+  try {
+    for await (const chunk of payload) {
+      size += chunk.length;
+      allowance?.grow(Math.min(size, bytesMax));
+      look?.(chunk);
+      if (size <= bytesMax) chunks.push(chunk);
+      else if (size > bytesMax + OVERFLOW_BYTES_MAX) break;
+    }
+  } finally {
+    allowance?.release();
   }
   if (size > bytesMax) throw new Fault('too-large', `The request body is larger than ${formatByteSizeIec(bytesMax, 0)}`);
   return Buffer.concat(chunks);

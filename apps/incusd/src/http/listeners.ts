@@ -40,6 +40,9 @@ const KEEP_ALIVE_MS = 65_000;
 /** A client that vanished is noticed after so much silence and ten seconds more: its sessions end then. */
 const PROBE_AFTER_MS = 15_000;
 
+/** For the TLS handshake, and again for the line and headers of a request. */
+const HEADERS_MS = 30_000;
+
 /** Of a request's line and headers together, as in Go: long filters and many cookies of a browser fit. Above it the answer is 431. */
 const HEADER_BYTES_MAX = 1024 * 1024;
 
@@ -125,6 +128,9 @@ const tlsServer = (certificate: ServerCertificate, handlers: Handlers): TlsServe
       rejectUnauthorized: false,
       keepAliveTimeout: KEEP_ALIVE_MS,
       requestTimeout: 0,
+      handshakeTimeout: HEADERS_MS,
+      headersTimeout: HEADERS_MS,
+      connectionsCheckingInterval: HEADERS_MS / 6,
       maxHeaderSize: HEADER_BYTES_MAX,
       keepAlive: true,
       keepAliveInitialDelay: PROBE_AFTER_MS,

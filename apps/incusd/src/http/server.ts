@@ -8,6 +8,7 @@ import { Fault } from '@incus/base/fault.js';
 import { CONTRACT } from '@incus/api/server/contract.generated.js';
 import { type Credentials, recognize } from '../access/credentials.js';
 import { type Caller, isTrusted } from '../access/caller.js';
+import { checkAgainAtCommit } from '../access/commit-rights.js';
 import { authorize } from '../access/decide.js';
 import { identify } from './identify.js';
 import type { MemberRouter } from '../member/member-router.js';
@@ -15,6 +16,7 @@ import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository
 import type { Lifecycle } from '../lifecycle.js';
 import type { Auditor } from './auditor.port.js';
 import type { Log } from '../log.js';
+import { noteSender } from './body-allowance.js';
 import { receiveJson } from './body.js';
 import { corsHeaders, refuseOtherSites, type ServerConfig } from './cross-site.js';
 import { answerFor, errorBody, FaultFilter, sendError } from './fault.filter.js';
@@ -24,6 +26,7 @@ import { acceptLxdHeaders } from './lxd-headers.js';
 import type { RepeatedRequests } from './repeated-requests.js';
 import { Reply } from './reply.js';
 import { acceptStale, isRemembered } from './stale-answers.js';
+import type { Strangers } from './strangers.js';
 import type { TrustStore } from '../access/trust.js';
 import { isInContract, unservedRoute } from './unserved.js';
 import type { Upgrades } from './upgrades.js';
@@ -93,6 +96,7 @@ export interface HttpOptions {
   readonly fullDisk?: FullDiskRequests;
   /** Told of every answer. */
   readonly onAnswer?: (answer: Answered) => void;
+  readonly strangers?: Pick<Strangers, 'admit'>;
   readonly traffic?: Pick<Traffic, 'noteOperation' | 'disregard'>;
 }
 
@@ -136,7 +140,9 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
     acceptLxdHeaders(request.raw);
     await options.lifecycle.settled(request.url);
     await letIn(request, reply, options);
-    // A stranger could send a body that never ends.
+    if (isTrusted(request.caller)) options.strangers?.admit(request.raw.socket);
+    if (request.method !== 'GET') noteSender(request.raw, request.caller);
+    // A stranger could send a body slowly.
     if (request.method !== 'GET' && !isTrusted(request.caller)) options.traffic?.disregard(reply.raw);
     const node = options.router?.targetOf(request.method, request.url, request.caller);
     if (node === undefined || options.router === undefined) {
@@ -214,8 +220,8 @@ function admit(request: FastifyRequest, reply: FastifyReply, options: HttpOption
   if (request.is404 && !isInContract(CONTRACT, path)) return;
   const anonymous = request.routeOptions.config.anonymous === true;
   const claimsTrust = (request.headers['x-incus-authenticated'] ?? '') !== '';
-  authorize(request.caller, { method: request.method, path, anonymous, claimsTrust }, (project, feature) =>
-    options.trust.effectiveProject(project, feature),
-  );
+  const asked = { method: request.method, path, anonymous, claimsTrust };
+  authorize(request.caller, asked, (project, feature) => options.trust.effectiveProject(project, feature));
+  checkAgainAtCommit(request.caller, asked, request.raw, options.trust);
   if (request.routeOptions.config.linked !== true) refuseOtherSites(request.headers, request.caller, options.config);
 }

@@ -51,8 +51,12 @@ export class Traffic {
       ...handlers,
       accepted: (socket) => {
         if (!this.isCut) noteUntilClosed(this.fresh, keyOf(socket), socket);
+        handlers.accepted?.(socket);
       },
-      connection: (socket) => void socket.once('close', () => this.idle.delete(socket)),
+      connection: (socket) => {
+        socket.once('close', () => this.idle.delete(socket));
+        handlers.connection?.(socket);
+      },
       request: (request, response) => {
         if (!isReading(request.method ?? 'GET') && FILES.test(request.url ?? '')) noteUntilClosed(this.fileWriters, response, response);
         this.request(request, response, () => handlers.request(request, response));

@@ -11,6 +11,7 @@ import type { TrustStore } from '../access/trust.js';
 import type { Auditor } from './auditor.port.js';
 import type { MemberRouter } from '../member/member-router.js';
 import type { Lifecycle } from '../lifecycle.js';
+import { clock } from '../clock.js';
 import { port } from '../port.js';
 import { parseJson, requireBody } from './body.js';
 import { answerFor, errorBody } from './fault.filter.js';
@@ -18,6 +19,7 @@ import { refuseForeignSockets, type ServerConfig } from './cross-site.js';
 import type { FullDiskRequests } from './full-disk-requests.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
 import { queryOf } from './request.js';
+import { STRANGER_LIMITS, type Strangers } from './strangers.js';
 import { readUpgradeBody } from './upgrade-body.js';
 
 export interface Upgrade {
@@ -70,6 +72,7 @@ export class Upgrades {
       readonly credentials?: Credentials;
       readonly auditor?: Auditor;
       readonly fullDisk?: FullDiskRequests;
+      readonly strangers?: Pick<Strangers, 'admit'>;
     } = {},
   ) {}
 
@@ -92,6 +95,8 @@ export class Upgrades {
     let accepted = false;
     try {
       await recognize(this.options.credentials, request, undefined);
+      // From here on the request is accepted, by a credential or a secret, or loses its connection.
+      this.options.strangers?.admit(request.socket);
       if (await this.passOn(request, socket, head, found.method)) return;
       await this.handle(request, found, {
         readJson: async () => requireBody(parseJson(await readUpgradeBody(request, socket, head))),
@@ -226,7 +231,7 @@ export function withoutUpgrade(request: IncomingMessage, socket: Duplex, otherwi
   const response = new ServerResponse(request);
   response.shouldKeepAlive = false;
   response.assignSocket(socket as Socket);
-  response.once('finish', () => socket.end());
+  response.once('finish', () => endAndClose(socket));
   otherwise(request, response as Parameters<RequestListener>[1]);
 }
 export const UpgradesOf = port('Upgrades');
@@ -256,5 +261,10 @@ function refuse(socket: Duplex, error: unknown, challenge: Readonly<Record<strin
   socket.write(
     `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${lines.join('')}Content-Length: ${body.length}\r\nConnection: close\r\n\r\n`,
   );
-  socket.end(body);
+  endAndClose(socket, body);
+}
+
+/** The client may never close its side. */
+function endAndClose(socket: Duplex, last?: Buffer): void {
+  socket.end(last, () => void clock.after(STRANGER_LIMITS.lingerMs, () => socket.destroy()));
 }

@@ -17,7 +17,7 @@ export async function uploadBodyOf(request: Pick<FastifyRequest, 'body'>, conten
   const stream = (request.body as Readable | undefined) ?? Readable.from([]);
   // Giving up in the middle must not end the connection: there is an answer to send.
   const chunks = stream.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
-  if (contentType.startsWith('application/json')) return { kind: 'json', value: await receiveJson(chunks) };
+  if (contentType.startsWith('application/json')) return { kind: 'json', value: await receiveJson(stream) };
   if (contentType.startsWith('multipart/form-data')) return { kind: 'upload', stream };
   const { head, isAll } = await readHead(chunks);
   const value = isAll && beginsLikeAnObject(head) ? parsed(head) : undefined;
