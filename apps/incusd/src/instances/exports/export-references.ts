@@ -5,16 +5,9 @@
 import { dependentDisks, isDependentDisk } from '@incus/api/devices/devices.js';
 import { aclsOfNic, networkOfNic, withAcls, withNetwork } from '@incus/api/devices/nic-references.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { markedAsDeleted, unmarkFreeNames } from '@incus/db/repositories/admission/deleted-volumes.js';
-import {
-  type DiskOwner,
-  DiskVolumes,
-  isVolumeDisk,
-  volumeDisks,
-  volumeNameOf,
-  withVolume,
-} from '@incus/db/repositories/admission/disk-volumes.js';
-import { unsuitability } from '@incus/db/repositories/admission/volume-claims.js';
+import { markedAsDeleted } from '@incus/db/repositories/admission/deleted-volumes.js';
+import { type DiskOwner, isVolumeDisk, volumeNameOf, withVolume } from '@incus/db/repositories/admission/disk-volumes.js';
+import { restorableDevices } from '@incus/db/repositories/admission/volume-claims.js';
 import { idOfReference, nameOfReference, type ReferenceType } from '@incus/db/repositories/instances/device-references.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
@@ -82,13 +75,8 @@ export function followReferences(view: View, cluster: string, owner: DiskOwner, 
   };
   const followed = (devices: DevicesMap): DevicesMap =>
     Object.fromEntries(Object.entries(devices).map(([name, device]) => [name, follow(name, device)]));
-  const volumes = new DiskVolumes(view);
-  const devices = unmarkFreeNames(volumes, owner, followed(container.devices));
-  // The name leads to a different volume here, such as a block volume for a container.
-  for (const [name, disk] of volumeDisks(devices)) {
-    const reached = isDependentDisk(disk) || arriving.includes(volumeOf(disk)) ? undefined : volumes.of(owner, disk);
-    if (reached !== undefined && unsuitability(reached, container.type, disk) !== undefined) devices[name] = markedAsDeleted(disk);
-  }
+  const arrives = (disk: ConfigMap): boolean => arriving.includes(volumeOf(disk));
+  const devices = restorableDevices(view, { ...owner, type: container.type }, followed(container.devices), arrives);
   const profiles = container.profiles.map((name) => present('profile', name));
   const config = {
     ...backup.config,

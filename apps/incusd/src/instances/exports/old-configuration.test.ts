@@ -4,7 +4,9 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 
 const VOLUMES = 'storage-pools/pool/volumes/custom';
 
@@ -162,6 +164,27 @@ test('an import is not refused because the name of its volume leads to a block v
   expect(await importAs('files', file, 'blocks')).toEqual({ error: '', warning: expect.stringContaining('out of reach') });
 });
 
+test('a volume that has become dependent on a different instance blocks no restore, copy or import', async () => {
+  await must('POST', VOLUMES, { name: 'adopted' });
+  await createWithSnapshot('former', { data: disk('adopted') });
+  await createWithSnapshot('packed', { data: disk('adopted') });
+  const file = await exportAndDelete('packed');
+  await setDevices('former', {});
+  await must('POST', 'instances', {
+    name: 'adopter',
+    source: { type: 'none' },
+    devices: { data: { ...disk('adopted'), dependent: 'true' } },
+  });
+
+  const reported = { error: '', warning: expect.stringContaining('out of reach') };
+  const copy = { name: 'offspring', source: { type: 'copy', source: 'former/s' }, devices: { data: disk('adopted') } };
+  expect([await importAs('packed', file), await attempt('POST', 'instances', copy), await restore('former')]).toEqual([
+    reported,
+    reported,
+    reported,
+  ]);
+});
+
 test('the restrictions of a project apply to a missing network', async () => {
   await network('secret');
   await createWithSnapshot('user', { eth0: { type: 'nic', network: 'secret' } });
@@ -189,4 +212,26 @@ test('a snapshot does not get the namesake of its volume after one of the two ha
   await must('POST', `${VOLUMES}/leaves`, { name: 'leaves', pool: 'pool', project: 'apart' });
   await must('POST', VOLUMES, { name: 'leaves' });
   expect((await restore('left')).warning).toContain('is out of reach');
+});
+
+test('a deletion that waits behind the rename of its snapshot leaves the renamed snapshot', async () => {
+  await createWithSnapshot('raced', {});
+  const id = slice.store.readNow((view) => getInstance(view, 'default', 'raced').id);
+  const path = '/1.0/instances/raced/snapshots';
+  const accepted = await slice
+    .get(InstanceRuntime)
+    .exclusive(id, 'update', async () => [await slice.ask('POST', `${path}/s`, { name: 'keep' }), await slice.ask('DELETE', `${path}/s`)]);
+  expect(await Promise.all(accepted.map((answer) => slice.outcome(answer)))).toEqual(['', expect.stringContaining('not found')]);
+  expect(await slice.ok('GET', path)).toEqual([`${path}/keep`]);
+});
+
+test('a snapshot whose root disk came from a profile restores after that profile has got a different pool', async () => {
+  await must('POST', 'storage-pools', { name: 'later', driver: 'dir' });
+  const root = (pool: string) => ({ root: { type: 'disk', path: '/', pool } });
+  await must('POST', 'profiles', { name: 'rooted', devices: root('pool') });
+  await createWithSnapshot('pinned', {}, ['rooted']);
+  await setDevices('pinned', root('pool'));
+  await must('PUT', 'profiles/rooted', { devices: root('later') });
+  expect((await restore('pinned')).error).toBe('');
+  expect((await show('pinned')).expanded_devices).toEqual(root('pool'));
 });

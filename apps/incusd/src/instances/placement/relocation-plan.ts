@@ -159,7 +159,7 @@ type Profiles = Parameters<typeof expand>[1];
  * A snapshot's own devices, with a root disk added if the profile that provided it is no longer applied.
  * @param root The root disk of its instance.
  */
-export function withRootDisk(snapshot: SnapshotParts, profiles: Profiles, [name, { pool = '' }]: DeviceEntry): DevicesMap {
+function withRootDisk(snapshot: SnapshotParts, profiles: Profiles, [name, { pool = '' }]: DeviceEntry): DevicesMap {
   if (rootOf(expand(snapshot, profiles).devices) !== undefined) return snapshot.devices;
   const free = snapshot.devices[name] === undefined ? name : `${name}-disk`;
   return { ...snapshot.devices, [free]: { type: 'disk', path: '/', pool } };

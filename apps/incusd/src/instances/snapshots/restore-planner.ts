@@ -20,16 +20,16 @@ import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { withTrustedVolatile } from '../admission/guarded-volatile.js';
 import { admit } from '../admission/instance-admission.js';
-import { rootDisk, rootPool } from '../core/device-selectors.js';
+import { rootDisk } from '../core/device-selectors.js';
 import { withOwnIdentity } from '../core/own-identity.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
-import { withRootDisk } from '../placement/relocation-plan.js';
+import { snapshotDevices } from '../placement/relocation-plan.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { READY_KEY, withVolatile } from '../spec/volatile-keys.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { DependentRestores } from '../../storage/dependents/dependent-restores.js';
-import { unmarkFreeNames } from '@incus/db/repositories/admission/deleted-volumes.js';
-import { DiskVolumes, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
+import { restorableDevices } from '@incus/db/repositories/admission/volume-claims.js';
+import { volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { outdatedDevices } from '../devices/device-rules.js';
 import type { OutdatedDevice } from '../devices/device-type.js';
 import { widerPolicy } from '@incus/api/values/keep-policy.js';
@@ -75,9 +75,6 @@ export class RestorePlanner {
     if (stateful && !snapshot.stateful) throw invalid('Stateful snapshot restore requested but snapshot is stateless');
     const restored = diskOnly ? nextGeneration(instance) : this.store.readNow((view) => restoredFrom(view, instance, snapshot));
     this.store.readNow((view) => demandReferences(view, caller, instance.project, restored, instance));
-    if (rootPool(restored.expandedDevices) !== rootPool(instance.expandedDevices)) {
-      throw invalid('Cannot update root disk device pool name');
-    }
     const stored = { ...instance.expandedConfig, ...snapshot.config };
     const origin = {
       before: instance,
@@ -137,8 +134,8 @@ export function restoredFrom(
     ...keptPolicy(instance, trusted),
     'volatile.uuid.generation': randomUUID(),
   };
-  const withRoot = withRootDisk(snapshot, instance.profileContents, rootDisk(instance.expandedDevices));
-  const devices = withDependentsOf(instance, unmarkFreeNames(new DiskVolumes(view), instance, withRoot));
+  const withRoot = snapshotDevices(snapshot, instance.profileContents, rootDisk(instance.expandedDevices));
+  const devices = withDependentsOf(instance, restorableDevices(view, instance, withRoot));
   const expanded = expand({ config, devices }, instance.profileContents);
   return withVolatile(view, {
     ...instance,

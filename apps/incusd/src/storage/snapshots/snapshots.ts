@@ -98,7 +98,6 @@ export class Snapshots {
     );
   }
 
-  /** @param snapshot May have another name when it gets the lock. */
   async rename(
     caller: Caller,
     kind: SnapshotKind,
@@ -198,10 +197,10 @@ export class Snapshots {
     return this.store.readNow((view) => kind.list(view, owner.id)).some((snapshot) => snapshot.name === name);
   }
 
-  /** @throws Fault `not-found` */
+  /** A snapshot that was renamed while the request waited is no longer the one that it names. @throws Fault `not-found` */
   private current(kind: SnapshotKind, owner: SnapshotOwner, { id, name }: Pick<StoredSnapshot, 'id' | 'name'>): StoredSnapshot {
     const found = this.store.readNow((view) => kind.list(view, owner.id)).find((snapshot) => snapshot.id === id);
-    if (found === undefined) throw kind.missing(owner, name);
+    if (found?.name !== name) throw kind.missing(owner, name);
     return found;
   }
 }

@@ -1,7 +1,7 @@
 /** Custom volumes that the disk devices of instances name: they exist, suit the device, and a block or dependent volume has one user. */
 import { faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import { memoized } from '@incus/base/memoized.js';
-import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
@@ -9,7 +9,7 @@ import type { Change, JudgedInstance } from './judged.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { ownerOfDependent } from '../storage/dependent-volumes.js';
 import { type DiskOwner, DiskVolumes, holdersOf, namesVolume, volumeDisks, type VolumeName, volumeNameOf } from './disk-volumes.js';
-import { unmarked } from './deleted-volumes.js';
+import { markedAsDeleted, unmarked, unmarkFreeNames } from './deleted-volumes.js';
 import { requireSameVolumes } from './volume-identity.js';
 
 export type ArrivingName = Pick<VolumeName, 'pool' | 'name'>;
@@ -69,6 +69,29 @@ export function requireVolumes(view: View, changes: readonly Change<JudgedInstan
   }
 }
 
+/**
+ * The devices of a snapshot or an export as an instance gets them. A disk is marked if its name now leads to a volume that the instance
+ * cannot have: one of a different content type, or the dependent volume of a different instance.
+ * @param arrives Whether the volume of a disk is created with the instance.
+ */
+export function restorableDevices(
+  view: View,
+  instance: DiskOwner & Pick<JudgedInstance, 'id'> & { readonly type: string },
+  stored: DevicesMap,
+  arrives: (disk: ConfigMap) => boolean = () => false,
+): DevicesMap {
+  const volumes = new DiskVolumes(view);
+  const devices = { ...unmarkFreeNames(volumes, instance, stored) };
+  for (const [name, disk] of volumeDisks(devices)) {
+    const volume = isDependentDisk(disk) || arrives(disk) ? undefined : volumes.of(instance, disk);
+    const owner = volume && ownerOfDependent(view, volume);
+    const isTaken = owner !== undefined && owner.id !== instance.id;
+    if (isTaken || (volume !== undefined && unsuitability(volume, instance.type, disk) !== undefined))
+      devices[name] = markedAsDeleted(disk);
+  }
+  return devices;
+}
+
 /** The error for a disk that reaches no volume. */
 export function unreached(volumes: DiskVolumes, owner: DiskOwner, disk: ConfigMap): Error {
   const { pool, project, name } = volumes.nameIn(owner, disk);
@@ -88,7 +111,7 @@ export function unreached(volumes: DiskVolumes, owner: DiskOwner, disk: ConfigMa
 }
 
 /** Why an instance of this type cannot use the volume for the disk. */
-export function unsuitability({ contentType }: StorageVolumeRecord, type: string, disk: ConfigMap): string | undefined {
+function unsuitability({ contentType }: StorageVolumeRecord, type: string, disk: ConfigMap): string | undefined {
   // For containers, the validation of devices refuses a missing path, except where an earlier version stored it.
   if (contentType === 'filesystem')
     return !disk['path'] && type !== 'container' ? 'Custom filesystem volumes require a path to be defined' : undefined;

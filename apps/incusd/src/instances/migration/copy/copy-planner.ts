@@ -1,8 +1,10 @@
+import { isDeepStrictEqual } from 'node:util';
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { restorableDevices } from '@incus/db/repositories/admission/volume-claims.js';
 import { requireVolumeOptions } from '@incus/db/repositories/admission/project-rules.js';
 import { listInstanceSnapshots } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { expand } from '@incus/db/repositories/instances/instances.repository.js';
@@ -61,9 +63,13 @@ export class CopyPlanner {
     const copied = copiedConfig(from.config);
     // For a refresh, clients send the volatile keys of the source along.
     const given = withTrustedVolatile(project, source.instance.type, { ...copied, ...post.config }, copied);
+    const place = { project: project.name, nodeId: source.instance.nodeId, type: source.instance.type };
+    const stored = source.snapshot === undefined ? from.devices : restorableDevices(view, place, from.devices);
+    // Clients send the devices of the source along.
+    const changed = Object.entries(post.devices).filter(([device, options]) => !isDeepStrictEqual(options, from.devices[device]));
     const own = {
       config: withOwnIdentity(view, given),
-      devices: withFurtherDisks({ before: from.devices, after: { ...from.devices, ...post.devices } }),
+      devices: withFurtherDisks({ before: from.devices, after: { ...stored, ...Object.fromEntries(changed) } }),
     };
     demandReferences(view, caller, project.name, { devices: own.devices, profiles: profileNames });
     const { type, architecture } = source.instance;
