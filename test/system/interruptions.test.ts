@@ -23,6 +23,7 @@ const INTERRUPTED: Readonly<Record<RecordKind, typeof HERE | string>> = {
   'volume-snapshot-rename': HERE,
   'daemon-storage-move': 'changes no pool through its driver: apps/incusd/src/storage/daemon-storage/daemon-storage.test.ts',
   'pool-creation': HERE,
+  'cluster-creation': 'needs a member of a cluster: apps/incusd/src/changes/cluster-creations.test.ts',
   'bucket-creation': HERE,
   'gateway-change': 'needs Ceph: test/release/cephobject-faults.test.ts',
 };

@@ -253,6 +253,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       // A host still forwards packets without the daemon, so its peers keep the routes for a while.
       stop: ({ host }) => bgp.close(host ? ERRORS.shutdown : undefined),
     },
+    // In the background, because it calls the other members.
+    { start: () => void recovery.ofKinds('cluster-creation') },
     nest.get(CertificateTokens),
     nest.get(MembersService),
     nest.get(JoinTokens),

@@ -30,6 +30,7 @@ const STORED: { readonly [Kind in RecordKind]: readonly [Omit<JournalRecord<Kind
     { name: 'pool', driver: 'dir', config: { source: '/srv' } },
     'pool|presence||{"driver":"dir","config":{"source":"/srv"}}',
   ],
+  'cluster-creation': [{ object: 'network', project: 'default', name: 'br0' }, 'cluster-network|presence||'],
   'bucket-creation': [{ bucket: place }, 'bucket|presence||'],
   'gateway-change': [{ bucket: place, change: { change: 'quota', id: 3 } }, 'gateway-bucket|presence||{"change":"quota","id":3}'],
 };

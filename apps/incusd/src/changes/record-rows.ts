@@ -59,6 +59,8 @@ export function rowOf(record: JournalRecord): JournalRow {
       const { name, driver, config } = record;
       return row({ pool: name, project: '', name: '' }, 'pool', 'presence', JSON.stringify({ driver, config }));
     }
+    case 'cluster-creation':
+      return row({ ...record, pool: '' }, `cluster-${record.object}`, 'presence');
     case 'bucket-creation':
       return row(record.bucket, 'bucket', 'presence');
     case 'gateway-change':
@@ -74,6 +76,8 @@ export function recordOf(stored: JournalRow): JournalRecord | undefined {
   if (type === 'custom') return volumeRecordOf(stored, place);
   if (type === 'bucket') return { kind: 'bucket-creation', bucket: place };
   if (type === 'gateway-bucket') return { kind: 'gateway-change', bucket: place, change: JSON.parse(value) as GatewayChange };
+  if (type === 'cluster-pool' || type === 'cluster-network')
+    return { kind: 'cluster-creation', object: type === 'cluster-pool' ? 'pool' : 'network', project, name };
   if (type === 'pool') return { ...(JSON.parse(value) as JournalRecord<'pool-creation'>), kind: 'pool-creation', name: pool };
   return undefined;
 }

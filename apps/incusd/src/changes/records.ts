@@ -65,6 +65,8 @@ export interface RecordFields {
   /** The volume has a copy of the daemon's images or exports, and is emptied unless the daemon uses it. */
   'daemon-storage-move': { readonly volume: Place };
   'pool-creation': { readonly name: string; readonly driver: string; readonly config: ConfigMap };
+  /** The rows of a pool or network exist, and some members may lack their parts. A pool has no project. */
+  'cluster-creation': { readonly object: 'pool' | 'network'; readonly project: string; readonly name: string };
   'bucket-creation': { readonly bucket: Place };
   'gateway-change': { readonly bucket: Place; readonly change: GatewayChange };
 }
@@ -117,6 +119,7 @@ export function subjectsOf(record: JournalRecord): readonly Subject[] {
     case 'instance-freeze':
     case 'daemon-storage-move':
     case 'pool-creation':
+    case 'cluster-creation':
       return [];
   }
 }

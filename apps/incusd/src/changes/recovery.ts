@@ -161,7 +161,7 @@ export class Recovery {
 
   /** The records of pools and gateways have the configuration that their handlers need. */
   private hasLostPool(record: JournalRecord): boolean {
-    if (record.kind === 'pool-creation' || record.kind === 'gateway-change') return false;
+    if (['pool-creation', 'cluster-creation', 'gateway-change'].includes(record.kind)) return false;
     return !this.store.readNow(storagePoolNames).includes(placeOf(record).pool);
   }
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { Fault, faultFrom } from '@incus/base/fault.js';
+import { faultFrom } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { type NodeRecord, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -56,15 +56,13 @@ export class RepeatedRequests {
     const begun = await this.peers.ask<OperationRecord>(node, call, caller);
     const path = `/1.0/operations/${begun.id}`;
     const ended = this.peers.ended(node, begun, caller);
-    try {
-      await Promise.race([ended, signal.aborted || once(signal, 'abort')]);
-      // The cancellation is refused if the operation has just ended. Either way its own outcome is the answer.
-      if (signal.aborted) await Promise.allSettled([this.peers.ask(node, { method: 'DELETE', path }, caller)]);
-      await ended;
-      return await this.peers.ask<OperationRecord>(node, { method: 'GET', path }, caller);
-    } catch (cause) {
-      throw cause instanceof Fault && cause.kind === 'unavailable' ? faultFrom('The operation may have succeeded', cause) : cause;
-    }
+    await Promise.race([ended, signal.aborted || once(signal, 'abort')]);
+    // The cancellation is refused if the operation has just ended. Either way its own outcome is the answer.
+    if (signal.aborted) await Promise.allSettled([this.peers.ask(node, { method: 'DELETE', path }, caller)]);
+    await ended;
+    return this.peers.ask<OperationRecord>(node, { method: 'GET', path }, caller).catch((cause: unknown) => {
+      throw faultFrom('The operation may have succeeded', cause);
+    });
   }
 
   /** Waits for the end of the move. @throws The given error if the request cannot be repeated */

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, faultFrom } from '@incus/base/fault.js';
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { RELEASE, releaseOfSchema } from '@incus/api/server/release.js';
@@ -207,11 +207,15 @@ export class Peers {
     let now = operation;
     while (!isFinalStatus(now.status_code)) {
       const wait = { method: 'GET', path: `${path}/wait?timeout=${WAIT_S}`, timeoutMs: (WAIT_S + 10) * 1000 };
-      await this.ask(node, wait, caller).catch((error: unknown) => {
-        // Its failure and the end of our patience are told alike: the operation itself says which it was.
-        if (!(error instanceof Fault) || error.kind === 'unavailable') throw error;
-      });
-      now = await this.ask<OperationRecord>(node, { method: 'GET', path }, caller);
+      try {
+        await this.ask(node, wait, caller).catch((error: unknown) => {
+          // Its failure and the end of our patience are told alike: the operation itself says which it was.
+          if (!(error instanceof Fault) || error.kind === 'unavailable') throw error;
+        });
+        now = await this.ask<OperationRecord>(node, { method: 'GET', path }, caller);
+      } catch (cause) {
+        throw faultFrom('The operation may have succeeded', cause);
+      }
     }
     if (now.err !== '') throw new Fault('internal', now.err);
   }

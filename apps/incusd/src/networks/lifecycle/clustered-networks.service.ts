@@ -17,6 +17,7 @@ import { getNode, listServers } from '@incus/db/repositories/cluster/nodes.repos
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
+import { ClusterCreations, type ClusterObjects } from '../../changes/cluster-creations.js';
 import { PeerReconcilers } from '../../member/peer-reconcilers.js';
 import { checkMemberConfigs, type MemberConfigs } from '../../member/member-configs.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -26,6 +27,7 @@ import { OverlayNetworks } from '../ovn/overlay-networks.js';
 import { requireReferences } from './network-config-checks.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { withoutEmpty } from '../core/network-config.js';
+import { networkEvent } from '../core/network-events.js';
 import type { NewNetworkRequest } from './new-network-request.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 
@@ -36,12 +38,23 @@ import type { Tables } from '@incus/db/store/rehearsal.js';
  */
 @Injectable()
 export class ClusteredNetworks {
+  private readonly objects: ClusterObjects = {
+    make: async (id) => {
+      // This member goes first, so that a failure here leaves the others unchanged.
+      await this.reconciler.make(id);
+      await this.peers.make('network', id);
+    },
+    markCreated: (tx, id) => setNetworkState(tx, id, 'created'),
+    undo: (id) => this.undo(id),
+  };
+
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
     @Inject(PeerReconcilers) private readonly peers: PeerReconcilers,
     @Inject(OverlayNetworks) private readonly overlays: OverlayNetworks,
+    @Inject(ClusterCreations) private readonly creations: ClusterCreations,
   ) {}
 
   /** Whether a network has to be created for more than this member. @throws Fault `invalid` for `x_member_config` outside a cluster */
@@ -72,19 +85,17 @@ export class ClusteredNetworks {
    * @throws Fault `internal`, as in Incus
    */
   async create(wanted: NewNetworkRequest): Promise<void> {
-    const { id, isNew } = await this.insertRows(this.store, wanted);
-    try {
-      // This member goes first, so that a failure here leaves the others unchanged.
-      await this.reconciler.make(id);
-      await this.peers.make('network', id);
-    } catch (error) {
-      if (isNew) await this.undo(id);
-      throw error;
-    }
-    await this.store.transaction(async (tx) => {
-      await setNetworkState(tx, id, 'created');
-      if (isNew) tx.emit(wanted.event);
-    });
+    const [{ project }, { name }] = [wanted, wanted.post];
+    const isDefined = (await this.store.read((view) => findNetwork(view, '', project, name))) !== undefined;
+    const record = isDefined ? undefined : ({ kind: 'cluster-creation', object: 'network', project, name } as const);
+    await this.creations.run(record, this.objects, () => this.insertRows(this.store, wanted), wanted.event);
+  }
+
+  /** Finishes a creation that was interrupted, or undoes it. */
+  async resume(project: string, name: string): Promise<void> {
+    const network = await this.store.read((view) => findNetwork(view, '', project, name));
+    const event = networkEvent(undefined, { action: 'network-created', path: ['networks', name], project });
+    if (network?.state === 'errored') await this.creations.finish(this.objects, { id: network.id, isNew: true }, event);
   }
 
   /** The part of {@link create} that changes nothing on any host. */

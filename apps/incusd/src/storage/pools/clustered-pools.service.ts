@@ -14,6 +14,8 @@ import {
 } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { AnnouncedEvent, Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { ClusterCreations, type ClusterObjects } from '../../changes/cluster-creations.js';
+import { lifecycleEvent } from '../../events/event-hub.js';
 import { PeerReconcilers, type Rollout } from '../../member/peer-reconcilers.js';
 import { checkMemberConfigs, type MemberConfigs } from '../../member/member-configs.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -30,12 +32,23 @@ import type { Tables } from '@incus/db/store/rehearsal.js';
  */
 @Injectable()
 export class ClusteredPools {
+  private readonly objects: ClusterObjects = {
+    make: async (id) => {
+      // This member comes first, so that a failure here leaves the others unchanged.
+      await this.reconciler.make(id);
+      await this.peers.make('storage-pool', id);
+    },
+    markCreated: (tx, id) => setStoragePoolStatus(tx, id, 'Created'),
+    undo: (id) => this.undo(id),
+  };
+
   constructor(
     @StoreOf private readonly store: Store,
     @StorageDriversOf private readonly drivers: StorageDrivers,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PoolsReconciler) private readonly reconciler: PoolsReconciler,
     @Inject(PeerReconcilers) private readonly peers: PeerReconcilers,
+    @Inject(ClusterCreations) private readonly creations: ClusterCreations,
   ) {}
 
   /** Whether the pool is created on more members than this one. @throws Fault `invalid` for member-specific values outside a cluster */
@@ -60,19 +73,16 @@ export class ClusteredPools {
 
   /** @throws Fault `internal`, as in Incus. Earlier definitions stay for a retry; everything else is undone. */
   async create(post: StoragePoolsPost, event: AnnouncedEvent): Promise<void> {
-    const { id, isNew } = await this.insertRows(this.store, post);
-    try {
-      // This member comes first, so that a failure here leaves the others unchanged.
-      await this.reconciler.make(id);
-      await this.peers.make('storage-pool', id);
-    } catch (error) {
-      if (isNew) await this.undo(id);
-      throw error;
-    }
-    await this.store.transaction(async (tx) => {
-      await setStoragePoolStatus(tx, id, 'Created');
-      if (isNew) tx.emit(event);
-    });
+    const isDefined = (await this.store.read((view) => findStoragePool(view, 0, post.name))) !== undefined;
+    const record = isDefined ? undefined : ({ kind: 'cluster-creation', object: 'pool', project: '', name: post.name } as const);
+    await this.creations.run(record, this.objects, () => this.insertRows(this.store, post), event);
+  }
+
+  /** Finishes a creation that was interrupted, or undoes it. */
+  async resume(name: string): Promise<void> {
+    const pool = await this.store.read((view) => findStoragePool(view, 0, name));
+    const event = lifecycleEvent(undefined, { action: 'storage-pool-created', path: ['storage-pools', name] });
+    if (pool?.status === 'Errored') await this.creations.finish(this.objects, { id: pool.id, isNew: true }, event);
   }
 
   /** The part of {@link create} that changes nothing on any host. */
