@@ -1,5 +1,5 @@
 import { setImmediate as yielded } from 'node:timers/promises';
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, publicMessageOf } from '@incus/base/fault.js';
 import {
   APPLY_KEYS,
@@ -18,6 +18,7 @@ import { markedObjects } from '@incus/db/repositories/projects/applied-objects.r
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
 import { secrecyOf } from '../key-secrecy.js';
+import { clientOf, WorkScheduler } from '../operations/work-scheduler.js';
 import { StoreOf } from '../store.port.js';
 import { settingsOf } from './core/differences.js';
 import { givenObjects } from './core/given-objects.js';
@@ -28,8 +29,6 @@ import { Scene } from './core/scene.js';
 import { marksOn, markStep, setOf } from './core/set-marks.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 
-/** Each may hold a copy of the database. */
-const PLANS_AT_ONCE = { all: 16, ofOneCaller: 4 };
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
 
@@ -42,22 +41,16 @@ const deletesInstance = ({ kind, action }: ApplyChange): boolean => kind === 'in
 /** Works out what makes objects as they are described. It changes nothing: the client sends the requests (decision 51). */
 @Injectable()
 export class ApplyPlanner {
-  private readonly underway = new Map<ApplyPost, string>();
-
   constructor(
     @StoreOf private readonly store: Store,
     @KindsOf private readonly kinds: Kinds,
+    @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
   ) {}
 
   /** @throws Fault `invalid` for a malformed request. What is wrong with single objects is in the plan */
   async plan(caller: Caller, post: ApplyPost): Promise<ApplyPlan> {
     const order = orderOf(givenObjects(post, caller.project));
-    const { username } = caller.requestor;
-    const own = [...this.underway.values()].filter((one) => one === username).length;
-    if (this.underway.size >= PLANS_AT_ONCE.all || own >= PLANS_AT_ONCE.ofOneCaller)
-      throw new Fault('unavailable', 'The server is making too many plans at once. Try again');
-    this.underway.set(post, username);
-    try {
+    return this.scheduler.run('plan', { owner: clientOf(caller), signal: caller.signal }, async () => {
       if (!post.prepares) return await this.planOnce(caller, post, order, 'first');
       const careful = await this.planOnce(caller, post, order, 'last');
       if (careful.errors.length === 0 || !careful.changes.some(deletesInstance)) return careful;
@@ -66,9 +59,7 @@ export class ApplyPlanner {
       if (!plan.changes.some(({ kind, action }) => kind === 'instance' && action === 'create')) return plan;
       const message = `It is deleted before the other changes, and is lost if they fail. Otherwise: ${careful.errors[0]?.message}`;
       return { ...plan, notes: [...plan.notes, ...plan.changes.filter(deletesInstance).map((one) => ({ ...nameOf(one), message }))] };
-    } finally {
-      this.underway.delete(post);
-    }
+    });
   }
 
   /** @param deleting When instances are deleted. Other objects are always deleted last. */

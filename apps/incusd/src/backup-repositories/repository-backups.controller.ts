@@ -104,7 +104,7 @@ export class RepositoryBackupsController {
     @QueryOf query: URLSearchParams,
   ): Promise<Reply> {
     const found = await this.catalog.find(caller, name, id);
-    const file = await pullFile(this.restics, found, query.get('path') ?? '', caller.signal);
+    const file = await pullFile(this.restics, found, query.get('path') ?? '', caller);
     const length = file.size === undefined ? {} : { contentLength: file.size };
     return raw({ body: file.body, ...length, headers: { 'X-Incus-Type': file.size === undefined ? 'directory' : 'file' } });
   }

@@ -87,6 +87,7 @@ import { StartRecords } from './lifecycle/start/start-records.js';
 import { InstanceRecovery } from './startup/instance-recovery.js';
 import { DriverReports } from './startup/driver-reports.js';
 import { GuestDiscovery } from './startup/guest-discovery.js';
+import { BootOrder } from './startup/boot-order.js';
 import { InstanceAutostart } from './startup/instance-autostart.js';
 import { InstanceRuntime } from './core/instance-runtime.js';
 import { InstanceStateController } from './instance-state.controller.js';
@@ -328,6 +329,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     DriverReports,
     GuestDiscovery,
     InstanceHandlers,
+    BootOrder,
     InstanceAutostart,
     InstanceRuntime,
     InstanceStateService,

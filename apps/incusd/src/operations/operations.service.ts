@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { Fault, isEveryday, notFound } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { Caller } from '../access/caller.js';
-import { demandInProject } from '../access/authorizer.js';
+import { demandInProject, isUnlimited } from '../access/authorizer.js';
 import { withoutSecretMetadata } from '../access/operation-rights.js';
 import { clock } from '../clock.js';
 import { within } from '../deadline.js';
@@ -13,13 +13,18 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { operationId } from '../member/operation-id.js';
 import { controls, isShown } from './operation-access.js';
 import { Operation, type OperationSpec } from './operation.js';
+import { WorkScheduler } from './work-scheduler.js';
 
 /** A client that asks for the outcome a little late still finds it. */
 const KEPT_AFTER_END_MS = 5_000;
 
+/** Of one project, for callers with limited rights. */
+const WAITING_MAX = 1_000;
+
 /** The operations of this member: creates, finds, lists and forgets them. */
 @Injectable()
 export class OperationsService {
+  readonly scheduler = new WorkScheduler();
   private readonly drained = new AbortController();
   private readonly operations = new Map<string, Operation>();
   private lone: Operation | undefined;
@@ -42,8 +47,13 @@ export class OperationsService {
   begin(caller: Caller | undefined, spec: OperationSpec): Operation {
     if (caller !== undefined && spec.class !== 'token' && this.lone?.isFinal === false)
       throw new Fault('unavailable', `This server is running "${this.lone.render().description}". Try again when it has finished`);
-    const operation = new Operation(spec.id ?? operationId(this.thisMember.id), spec, caller, this.memberName(), clock.nowMs, (changed) =>
-      this.onChange(changed),
+    const operation = new Operation(
+      spec.id ?? operationId(this.thisMember.id),
+      this.paced(caller, spec),
+      caller,
+      this.memberName(),
+      clock.nowMs,
+      (changed) => this.onChange(changed),
     );
     this.operations.set(operation.id, operation);
     this.onBeginOrEnd(operation);
@@ -127,6 +137,15 @@ export class OperationsService {
   /** For work that ignores a cancel: a new signal that aborts when {@link drain} has stopped waiting. */
   untilDrained(): AbortSignal {
     return AbortSignal.any([this.drained.signal]);
+  }
+
+  /** The wait for a slot cannot fail, because `run` may have to clean up after its request. @throws Fault `too-many` */
+  private paced(caller: Caller | undefined, spec: OperationSpec): OperationSpec {
+    const { run, project: owner } = spec;
+    if (caller === undefined || run === undefined || (spec.class ?? 'task') !== 'task' || isUnlimited(caller)) return spec;
+    if (this.scheduler.waiting('operation', { owner }) >= WAITING_MAX)
+      throw new Fault('too-many', `${WAITING_MAX} operations of this project are waiting already. Try again later`);
+    return { ...spec, run: (operation, signal) => this.scheduler.run('operation', { owner }, () => run(operation, signal)) };
   }
 
   /** Clients are not told everything about what nobody expected; somebody has to be. */

@@ -24,6 +24,7 @@ async function run(items: readonly string[], work: (item: string) => Promise<voi
   await runScheduled(operations, {
     description: 'Cleaning up',
     items,
+    project: () => 'default',
     name: (item) => `default/${item}`,
     work: async (item) => {
       done.push(item);

@@ -5,6 +5,7 @@ import type { OperationsService } from './operations.service.js';
 export interface ScheduledWork<T> {
   readonly description: string;
   readonly items: readonly T[];
+  readonly project: (item: T) => string;
   /** Names an item in the error: `web1/snap0`. */
   readonly name: (item: T) => string;
   readonly work: (item: T, signal: AbortSignal) => Promise<void>;
@@ -13,12 +14,12 @@ export interface ScheduledWork<T> {
 }
 
 /**
- * Runs scheduled work as one operation, item by item; without items there is no operation. A failed item does not stop the
+ * Runs scheduled work as one operation, item by item in each project; without items there is no operation. A failed item does not stop the
  * others: the operation fails at the end with one line for each, which {@link OperationsService} logs.
  */
 export async function runScheduled<T>(
   operations: OperationsService,
-  { description, items, name, work, stopping }: ScheduledWork<T>,
+  { description, items, project, name, work, stopping }: ScheduledWork<T>,
 ): Promise<void> {
   if (items.length === 0) return;
   const operation = operations.begin(undefined, {
@@ -26,10 +27,16 @@ export async function runScheduled<T>(
     project: '',
     run: async (_operation, signal) => {
       const failures: { readonly line: string; readonly error: unknown }[] = [];
-      for (const item of items) {
-        if (stopping.aborted) break;
+      const runItem = async (item: T): Promise<void> => {
+        if (stopping.aborted) return;
         await work(item, signal).catch((error: unknown) => void failures.push({ line: `${name(item)}: ${publicMessageOf(error)}`, error }));
-      }
+      };
+      await Promise.all(
+        [...new Set(items.map(project))].map(async (owner) => {
+          for (const item of items.filter((one) => project(one) === owner))
+            await operations.scheduler.run('scheduled', { owner }, () => runItem(item));
+        }),
+      );
       if (failures.length === 0) return;
       // An expected error is told by its line; of an unexpected one the log needs the stack.
       const cause = failures.find(({ error }) => !(error instanceof Fault))?.error;

@@ -57,7 +57,7 @@ export class BackupCatalog {
     const repository = await this.store.read((view) => repositoryFor(view, caller, name));
     const restic = await this.runner.of(repository);
     // A backup with a newer layout is listed, and does not block the restore of others.
-    const contents = await this.runner.query(caller.signal, () => listContents(restic, repository, caller.signal));
+    const contents = await this.runner.query(caller, () => listContents(restic, repository, caller.signal));
     const homes = new Map(contents.snapshots.map((snapshot) => [snapshot.id, homeOf(snapshot)]));
     const reachable = this.store.readNow((view) => {
       const holders = holdersOf(listSeriesHolders(view), contents.backups);

@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
 import { conflict, Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
 import {
@@ -16,7 +16,7 @@ import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { jobsAtOnce } from '../core/repository-config.js';
-import { Slots } from '../../operations/slots.js';
+import { WorkScheduler } from '../../operations/work-scheduler.js';
 import { type Job, keyOf, shownJob, textOf } from './job-plans.js';
 
 const INTERRUPTED = 'The daemon stopped, or lost contact with the cluster, before the end';
@@ -36,21 +36,20 @@ export class Findings extends Fault {
 export class JobClaims {
   /** Keys of the jobs that this daemon has claimed, or is about to. */
   private readonly own = new Set<string>();
-  private readonly slots = new Map<number, Slots>();
 
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @ClockOf private readonly clock: Clock,
+    @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
   ) {}
 
-  /** Waits until this member runs fewer than `limits.jobs` jobs of the repository. Requested ones go before scheduled ones. */
-  inSlot<T>({ repository }: Job, signal: AbortSignal, work: () => Promise<T>, isRequested = false): Promise<T> {
-    const size = (): number => jobsAtOnce(this.store.readNow((view) => findBackupRepository(view, repository.name)) ?? repository);
-    const slots = this.slots.get(repository.id) ?? new Slots(size);
-    this.slots.set(repository.id, slots);
-    return slots.run(signal, work, isRequested);
+  /** Waits until this member runs fewer than `limits.jobs` jobs of the repository. Projects alternate, and a project's requested jobs go first. */
+  inSlot<T>({ repository, subject }: Job, signal: AbortSignal, work: () => Promise<T>, isRequested = false): Promise<T> {
+    const slots = (): number => jobsAtOnce(this.store.readNow((view) => findBackupRepository(view, repository.name)) ?? repository);
+    const order = { owner: subject?.project ?? '', signal, isUrgent: isRequested, queue: { key: repository.id, slots } };
+    return this.scheduler.run('backupJob', order, work);
   }
 
   /** Whether a member has claimed the job, and may still be at work. */

@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { Restic } from '@incus/drivers/restic/restic.js';
 import { ResticFault } from '@incus/drivers/restic/restic-complaints.js';
-import { Slots } from '../../operations/slots.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { whenUnlocked, whileAnswering } from './answering.js';
 
@@ -35,11 +34,4 @@ test('the wait for a lock happens outside the work', async () => {
     },
   );
   expect(steps).toEqual(['wait', 'hold', 'wait', 'hold']);
-});
-
-test('requested jobs get a slot before the scheduled ones that wait, in their order', async () => {
-  const [slots, begun] = [new Slots(() => 1), [] as string[]];
-  const names = ['scheduled 1', 'scheduled 2', 'requested 1', 'scheduled 3', 'requested 2'];
-  await Promise.all(names.map((name) => slots.run(signal, async () => void begun.push(name), name.startsWith('requested'))));
-  expect(begun).toEqual(['scheduled 1', 'requested 1', 'requested 2', 'scheduled 2', 'scheduled 3']);
 });

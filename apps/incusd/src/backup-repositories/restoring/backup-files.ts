@@ -6,6 +6,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { DISK_FILE } from '@incus/drivers/disk/disk-file.js';
 import { dump, findEntry, requireDirectories } from '@incus/drivers/restic/restore-volume.js';
 import { VOLUME_NAME } from '@incus/drivers/restic/volume-stage.js';
+import type { Caller } from '../../access/caller.js';
 import { clock } from '../../clock.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import type { ResticRunner } from '../core/restic-runner.js';
@@ -21,22 +22,18 @@ export interface PulledFile {
 const STALLED_MS = 120_000;
 
 /** @param path As the container or the user of the volume sees it. */
-export async function pullFile(
-  restics: ResticRunner,
-  { restic, backup }: FoundBackup,
-  path: string,
-  signal: AbortSignal,
-): Promise<PulledFile> {
+export async function pullFile(restics: ResticRunner, { restic, backup }: FoundBackup, path: string, caller: Caller): Promise<PulledFile> {
+  const { signal } = caller;
   if (path === '' || path.includes('\0')) throw invalid('Missing or invalid path');
   if (backup.type === 'bucket') throw invalid('The backup of a bucket has no single files. Restore it under a new name');
   const inner = posix.resolve('/', path);
   if (backup.type === 'virtual-machine' && inner !== `/${DISK_FILE}`) throw notImplemented('single files from the backup of a disk');
   const whole = posix.resolve(`/${VOLUME_NAME}`, backup.type === 'container' ? 'rootfs' : '.', `.${inner}`);
-  const entry = await restics.query(signal, () => findEntry(restic, backup.id, whole, signal));
+  const entry = await restics.query(caller, () => findEntry(restic, backup.id, whole, signal));
   if (entry === undefined) throw notFound(`The backup has no ${quote(inner)}. Symbolic links in the path are not followed`);
   if (entry.type !== 'file' && entry.type !== 'dir')
     throw invalid(`${quote(inner)} is ${entry.type === 'symlink' ? 'a symbolic link' : 'a special file'}. Pull its directory instead`);
-  if (entry.type === 'dir') await restics.last(signal, () => requireDirectories(restic, backup.id, whole, signal));
+  if (entry.type === 'dir') await restics.transfer(caller, signal, () => requireDirectories(restic, backup.id, whole, signal));
   const body = new PassThrough();
   const gone = new AbortController();
   body.once('close', () => gone.abort(new Fault('unavailable', 'The client has gone')));
@@ -48,7 +45,7 @@ export async function pullFile(
     }
   };
   restics
-    .last(gone.signal, () => dump(restic, backup.id, whole, { signal: gone.signal, output }))
+    .transfer(caller, gone.signal, () => dump(restic, backup.id, whole, { signal: gone.signal, output }))
     .then(
       () => body.end(),
       (error: Error) => body.destroy(error),

@@ -89,13 +89,13 @@ export class RecoveryService {
   }
 
   /** Of all repositories, oldest first. Without one of them, an older backup could pass for the latest. */
-  private async backups({ signal }: Caller, skipped: readonly string[]): Promise<FoundBackup[]> {
+  private async backups(caller: Caller, skipped: readonly string[]): Promise<FoundBackup[]> {
     const found: FoundBackup[][] = [];
     for (const repository of this.store.readNow(listBackupRepositories).filter(({ name }) => !skipped.includes(name))) {
       const { name } = repository;
       const restic = await this.restics.of(repository);
       const { usable } = await this.restics
-        .query(signal, () => knownContents(restic, repository, signal))
+        .query(caller, () => knownContents(restic, repository, caller.signal))
         .catch((cause: unknown) => {
           throw faultFrom(`Cannot list the backups in ${quote(name)}. If it is lost too, use --skip-repository ${name}`, cause);
         });

@@ -36,7 +36,9 @@ export class BackupDeletions {
       cancellable: true,
       run: async (operation, signal) => {
         await dropRecords(this.store, repository.id, [id]);
-        await this.restics.last(signal, () => forgetSnapshots(restic, [id], { signal, onLocked: progressOf(operation).onLocked }));
+        await this.restics.transfer(caller, signal, () =>
+          forgetSnapshots(restic, [id], { signal, onLocked: progressOf(operation).onLocked }),
+        );
         const previous = contents.usable.findLast((one) => one.series === backup.series && one.id !== id);
         await stepJobBack(this.store, repository.id, id, previous);
         const path = ['x-backup-repositories', repository.name, 'backups', id];

@@ -34,7 +34,7 @@ export class BackupProtections {
       run: async (operation, signal) => {
         if (protects === marks.length > 0) return;
         const run = { signal, onLocked: progressOf(operation).onLocked };
-        await this.restics.last(signal, async () => {
+        await this.restics.transfer(caller, signal, async () => {
           if (!protects) return forgetSnapshots(restic, marks, run);
           await saveMark(restic, protectionLabels(id), run);
           const { backups } = await listContents(restic, repository, signal);

@@ -22,18 +22,20 @@ export class RepositoryUpkeep {
     @Inject(JobClaims) private readonly claims: JobClaims,
   ) {}
 
-  async expired({ signal }: Caller, name: string): Promise<RepositoryBackup[]> {
+  async expired(caller: Caller, name: string): Promise<RepositoryBackup[]> {
+    const { signal } = caller;
     const repository = await this.store.read((view) => getBackupRepository(view, name));
     const restic = await this.restics.of(repository);
-    return this.restics.query(signal, () => this.pruner.expired({ repository, restic, signal }));
+    return this.restics.query(caller, () => this.pruner.expired({ repository, restic, signal }));
   }
 
-  async unlock({ signal }: Caller, name: string, all: boolean): Promise<RepositoryLocks> {
+  async unlock(caller: Caller, name: string, all: boolean): Promise<RepositoryLocks> {
+    const { signal } = caller;
     const [repository, plans] = await this.store.read((view) => [getBackupRepository(view, name), listJobPlans(view)] as const);
     if (all && plans.some((plan) => plan.repositoryName === name && this.claims.isTaken({ ...plan, repository }, plan.state)))
       throw conflict(`A job of backup repository ${quote(name)} is running, and may hold a lock. Cancel its operation first`);
     const restic = await this.restics.of(repository);
-    return this.restics.query(signal, async () => {
+    return this.restics.query(caller, async () => {
       const before = await countLocks(restic, signal);
       await (all ? removeAllLocks : removeStaleLocks)(restic, signal);
       const left = await countLocks(restic, signal);

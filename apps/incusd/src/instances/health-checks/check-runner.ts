@@ -1,10 +1,9 @@
 import type { HealthCheck } from '@incus/api/instances/health-check.js';
 import { clock } from '../../clock.js';
-import { ProjectSlots } from '../../operations/project-slots.js';
+import type { WorkScheduler } from '../../operations/work-scheduler.js';
 import { type ProbedGuest, probeFailure, type ProbeResult, runProbes } from './probes.js';
 
-/** For each project. Together they allow 64 checks a second. */
-const CHECKS_AT_ONCE = 32;
+/** With its 32 slots, one project can run 64 checks a second. */
 const SLOT_HELD_MS = 500;
 
 /** How long a killed probe gets to end. */
@@ -12,14 +11,15 @@ const END_WAIT_MS = 1_000;
 
 /** Bounds what health checks cost the daemon: their rate, their time, and one unfinished probe for each run of an instance. */
 export class CheckRunner {
-  private readonly slots = new ProjectSlots(CHECKS_AT_ONCE);
   private readonly unfinished = new WeakSet<ProbedGuest['handle']>();
+
+  constructor(private readonly scheduler: WorkScheduler) {}
 
   /** Resolves when the project may run one more check, with the function that ends it. @throws the reason of the signal */
   admit(project: string, signal: AbortSignal): Promise<() => void> {
     return new Promise((resolve, reject) => {
       const hold = (): Promise<unknown> => Promise.all([new Promise<void>((end) => resolve(end)), clock.sleep(SLOT_HELD_MS)]);
-      this.slots.run(project, signal, hold).catch(reject);
+      this.scheduler.run('healthCheck', { owner: project, signal }, hold).catch(reject);
     });
   }
 

@@ -8,6 +8,7 @@ import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import { clock } from '../../clock.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
+import { WorkScheduler } from '../../operations/work-scheduler.js';
 import { StoreOf } from '../../store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
@@ -36,7 +37,7 @@ const DISTURBING: readonly (Activity | undefined)[] = ['stop', 'restart', 'freez
 export class HealthMonitor {
   private readonly watches = new Map<number, Watch>();
   private readonly listeners = new Set<Listener>();
-  private readonly runner = new CheckRunner();
+  private readonly runner: CheckRunner;
   private stopFollowing = (): void => undefined;
 
   constructor(
@@ -45,7 +46,10 @@ export class HealthMonitor {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @EventHubOf private readonly events: EventHub,
     @Log private readonly log: Log,
-  ) {}
+    @Inject(WorkScheduler) scheduler: WorkScheduler,
+  ) {
+    this.runner = new CheckRunner(scheduler);
+  }
 
   start(): void {
     this.stopFollowing = this.runtime.onChange((id) => this.follow(id));

@@ -51,7 +51,10 @@ export class ImagePostService {
       case 'virtual-machine':
       case 'snapshot':
         demandInstanceFiles(caller, caller.project, source.name);
-        return (operation, signal) => this.publishing.publish(caller, post, source, operation, signal);
+        return (operation, signal) =>
+          this.operations.scheduler.run('archive', { owner: caller.project, signal }, () =>
+            this.publishing.publish(caller, post, source, operation, signal),
+          );
       case 'image':
         if (source.server === '') return (operation) => this.copies.copy(caller, post, source, operation);
         return (operation, signal) => this.pulls.download(caller, post, source, operation, signal);

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { Locks } from '@incus/base/locks.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
@@ -41,9 +40,6 @@ const PROGRESS_INTERVAL_MS = 1_000;
 /** Makes an image of an instance or a snapshot. */
 @Injectable()
 export class ImagePublishService {
-  /** Images are published one at a time, because two parallel compressions take longer than two in sequence. */
-  private readonly locks = new Locks();
-
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
@@ -59,7 +55,7 @@ export class ImagePublishService {
     if (source.type === 'snapshot' && !name.includes('/')) throw invalid('Not a snapshot');
     if (source.type !== 'snapshot' && name.includes('/')) throw invalid('This is a snapshot');
     if (post.compression_algorithm !== '') checkCompression(post.compression_algorithm);
-    await this.locks.run('publish', () => this.pack(caller, post, name, operation, signal));
+    await this.pack(caller, post, name, operation, signal);
   }
 
   private async pack(caller: Caller, post: ImagesPost, name: string, operation: Operation, signal: AbortSignal): Promise<void> {

@@ -10,19 +10,15 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { RemoteServers } from '../../images/remote/remote-servers.js';
 import { withStoredLogin } from '../../images/remote/stored-login.js';
-import { ProjectSlots } from '../../operations/project-slots.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceSummaries } from '../listing/instance-summaries.service.js';
 
 /** For the whole request: a person waits for a table. */
 const TIME_LIMIT_MS = 15_000;
-const LOOKUPS_AT_ONCE = 4;
 
 /** `GET /1.0/x-image-updates`. It asks each distinct source once, and downloads no image. */
 @Injectable()
 export class ImageUpdates {
-  private readonly slots = new ProjectSlots(LOOKUPS_AT_ONCE);
-
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceSummaries) private readonly summaries: InstanceSummaries,
@@ -40,7 +36,7 @@ export class ImageUpdates {
     const newest = (instance: InstanceRecord, source: ImageUpdateSource): Promise<RemoteImageInfo> => {
       const { project, type, architecture } = instance;
       const key = JSON.stringify([project, type, architecture, source.server, source.protocol, source.certificate, source.alias]);
-      const found = lookups.get(key) ?? this.slots.run(project, signal, () => this.lookUp(instance, source, signal));
+      const found = lookups.get(key) ?? this.lookUp(instance, source, signal);
       lookups.set(key, found);
       return found;
     };
@@ -62,7 +58,7 @@ export class ImageUpdates {
     );
   }
 
-  private lookUp(instance: InstanceRecord, source: ImageUpdateSource, signal: AbortSignal): Promise<RemoteImageInfo> {
+  private async lookUp(instance: InstanceRecord, source: ImageUpdateSource, signal: AbortSignal): Promise<RemoteImageInfo> {
     const { project, type } = instance;
     const architecture = architectureOf(instance.architecture);
     // The answer must be the image that a rebuild on the instance's member would take.

@@ -7,7 +7,6 @@ import { findProject, listProjects } from '@incus/db/repositories/projects/proje
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, isTrusted } from '../../access/caller.js';
-import { ownerNameOf } from '../../access/operation-rights.js';
 import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
@@ -20,7 +19,7 @@ import { type HistoryFile, HistoryFiles } from './history-files.js';
 import { type HistoryQuery, latest, positionOf } from './history-query.js';
 import { HistoryView } from './history-view.js';
 import { holderOf } from './name-holder.js';
-import { ScanQueue } from './scan-queue.js';
+import { clientOf } from '../work-scheduler.js';
 import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 /** For so long after its start, a daemon answers for the operations of the one before as for its own. */
@@ -44,7 +43,6 @@ const endMsOf = ({ operation }: HistoryEntry): number => Date.parse(operation.up
 export class OperationHistory {
   private readonly running = new Map<string, HistoryEntry>();
   private readonly files: HistoryFiles;
-  private readonly scans = new ScanQueue();
   /** The operations for {@link beforeRestart}, by their ids. Read once, at the first request. */
   private earlier: Promise<ReadonlyMap<string, HistoryEntry>> | undefined;
   /** By `performance.now`. */
@@ -83,7 +81,9 @@ export class OperationHistory {
 
   /** Those of the caller's project and of the server itself, the latest first. @throws Fault `too-many`, as does {@link find} */
   list(caller: Caller, query: HistoryQuery): Promise<EndedOperation[]> {
-    return this.scans.run(ownerNameOf(caller) ?? '', () => this.search(caller, query));
+    return this.operations.scheduler.run('historySearch', { owner: clientOf(caller), signal: caller.signal }, () =>
+      this.search(caller, query),
+    );
   }
 
   private async search(caller: Caller, { limit, status, before }: HistoryQuery): Promise<EndedOperation[]> {
@@ -109,7 +109,10 @@ export class OperationHistory {
 
   /** @returns Undefined also for an operation that the caller must not see. */
   async find(caller: Caller, id: string): Promise<EndedOperation | undefined> {
-    const entry = nodeOfOperation(id) === undefined ? undefined : await this.scans.run(ownerNameOf(caller) ?? '', () => this.lookUp(id));
+    const entry =
+      nodeOfOperation(id) === undefined
+        ? undefined
+        : await this.operations.scheduler.run('historySearch', { owner: clientOf(caller), signal: caller.signal }, () => this.lookUp(id));
     return entry === undefined || endMsOf(entry) < this.expiredBeforeMs() ? undefined : this.viewOf(caller).render(entry);
   }
 

@@ -26,6 +26,13 @@ test('of 500 overdue copies four are updated at once, and first copies leave roo
   expect([timetable.begin(1), timetable.nextMs]).toEqual([[], Infinity]);
 });
 
+test('the overdue copies of one project leave slots for those of a different one', () => {
+  const ofProject = (project: string, plan: ReplicationPlan): ReplicationPlan => ({ ...plan, instance: { ...plan.instance, project } });
+  const busy = Array.from({ length: 50 }, (_, id) => ofProject('busy', planOf(id, 900_000)));
+  const begun = timetableOf([...busy, ofProject('quiet', planOf(99, 90_000))]).begin(0);
+  expect(begun.map(({ instanceId }) => instanceId)).toEqual([0, 1, 2, 3, 99]);
+});
+
 test('an update begins early enough to end within the interval, also after a restart of the daemon', () => {
   const timetable = timetableOf([planOf(1, 20_000)]);
   expect(timetable.nextMs).toBe(39_500);

@@ -1,10 +1,10 @@
 import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import { hasShare, SLOW_WORK } from '../../operations/slow-work.js';
 
-/** Updates that run at once on one member. First copies take long, so they never get all of these. */
-const AT_ONCE = 4;
-const FIRST_AT_ONCE = 2;
+/** First copies take long, so they get this part of the slots at most. */
+const FIRST_SLOTS = SLOW_WORK.replication.slots / 2;
 const RETRY_MS = { first: 2_000, max: 300_000 };
 /** After a pause that was too long for the guest, or would have been. */
 const SLOW_RETRY_MS = { first: 300_000, max: 3_600_000 };
@@ -14,6 +14,7 @@ const MARGIN_MS = 500;
 /** One copy that this member keeps up to date. */
 export interface Job {
   readonly instanceId: number;
+  project: string;
   target: NodeRecord;
   intervalMs: number;
   /** What the last update began with. A change of it is sent at once. */
@@ -48,10 +49,21 @@ export class Timetable {
         const [key, copy] = [`${instance.id}/${target.id}`, copies.find(({ nodeId }) => nodeId === target.id)];
         const ageMs = copy === undefined ? Infinity : Math.max(0, wallMs - Date.parse(copy.takenAt));
         const dueMs = nowMs + Math.max(0, intervalMs - headStartMs(intervalMs, copy?.durationMs ?? 0) - ageMs);
-        const fresh = { instanceId: instance.id, target, intervalMs, content, isFirst: true, isRunning: false, failures: 0, dueMs };
+        const { project } = instance;
+        const fresh = {
+          instanceId: instance.id,
+          project,
+          target,
+          intervalMs,
+          content,
+          isFirst: true,
+          isRunning: false,
+          failures: 0,
+          dueMs,
+        };
         const job = this.jobs.get(key) ?? fresh;
         if (job.content !== content) job.dueMs = nowMs;
-        jobs.set(key, Object.assign(job, { target, intervalMs, content, isFirst: copy === undefined }));
+        jobs.set(key, Object.assign(job, { project, target, intervalMs, content, isFirst: copy === undefined }));
       }
     }
     this.jobs = jobs;
@@ -90,8 +102,18 @@ export class Timetable {
     );
   }
 
-  private hasRoomFor({ isFirst }: Job): boolean {
-    return this.running.size < AT_ONCE && (!isFirst || [...this.running].filter((job) => job.isFirst).length < FIRST_AT_ONCE);
+  private hasRoomFor({ project, isFirst }: Job): boolean {
+    const fits = (jobs: readonly Job[], slots: number): boolean =>
+      hasShare(jobs.filter((job) => job.project === project).length, jobs.length, slots);
+    const running = [...this.running];
+    return (
+      fits(running, SLOW_WORK.replication.slots) &&
+      (!isFirst ||
+        fits(
+          running.filter((job) => job.isFirst),
+          FIRST_SLOTS,
+        ))
+    );
   }
 }
 

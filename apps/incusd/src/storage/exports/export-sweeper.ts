@@ -49,6 +49,7 @@ export class ExportSweeper {
     await runScheduled(this.operations, {
       description: 'Cleaning up expired backups',
       items: expired,
+      project: ({ project }) => project,
       name: ({ shown }) => shown,
       work: ({ kind, backup }) => this.exports.removeNow(undefined, kind, backup.ownerId, backup.name),
       stopping: this.stopping.signal,

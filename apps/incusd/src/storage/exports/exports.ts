@@ -76,7 +76,9 @@ export class Exports {
         description: kind.texts.create,
         run: async (operation, signal) => {
           try {
-            await this.make(caller, kind, owner.id, { ...post, name }, operation, signal);
+            await this.operations.scheduler.run('archive', { owner: caller.project, signal }, () =>
+              this.make(caller, kind, owner.id, { ...post, name }, operation, signal),
+            );
           } catch (error) {
             throw faultFrom(kind.texts.failure, error);
           } finally {

@@ -6,6 +6,7 @@ import type { ExportKind } from './export-kind.js';
 export interface FoundExport {
   readonly kind: ExportKind;
   readonly backup: BackupRecord;
+  readonly project: string;
   readonly place: ExportPlace;
   /** For people: `default/web1/backup0`. */
   readonly shown: string;
@@ -25,7 +26,14 @@ export function listExports(
       .map((backup) => {
         const owner = kind.owner(view, backup.ownerId);
         const mayBeElsewhere = kind.changesMember?.(owner) === true;
-        return { kind, backup, mayBeElsewhere, place: kind.place(owner), shown: `${kind.shown(owner)}/${backup.name}` };
+        return {
+          kind,
+          backup,
+          mayBeElsewhere,
+          project: owner.project,
+          place: kind.place(owner),
+          shown: `${kind.shown(owner)}/${backup.name}`,
+        };
       }),
   );
 }

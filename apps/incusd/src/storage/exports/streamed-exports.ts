@@ -1,4 +1,3 @@
-import { EventEmitter, once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { EVERYDAY, Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
@@ -28,17 +27,12 @@ export interface StreamOrder<O extends ExportOwner> {
   readonly shown: OperationShown;
 }
 
-/** More uploads wait, because each has a part in memory. */
-const UPLOADS_MAX = 4;
 /** An S3 server can need long to join the parts. */
 const SILENCE_MS = 120_000;
 
 /** Backups that the server does not keep: they go to the client or to an S3 bucket while they are packed, and have no row. */
 @Injectable()
 export class StreamedExports {
-  private uploads = 0;
-  private readonly uploadEnds = new EventEmitter().setMaxListeners(0);
-
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(ExportFiles) private readonly files: ExportFiles,
@@ -70,10 +64,12 @@ export class StreamedExports {
     const { caller, kind, wanted, shown } = order;
     requireCompression(wanted.compression);
     const run = (operation: Operation, signal: AbortSignal): Promise<void> =>
-      work(operation, signal).catch((error: unknown) => {
-        const isCancel = signal.aborted && !(error instanceof Fault);
-        throw faultFrom(kind.texts.failure, isCancel ? new Fault('unavailable', 'The backup was cancelled', EVERYDAY) : error);
-      });
+      this.operations.scheduler
+        .run('exportStream', { owner: caller.project, signal }, () => work(operation, signal))
+        .catch((error: unknown) => {
+          const isCancel = signal.aborted && !(error instanceof Fault);
+          throw faultFrom(kind.texts.failure, isCancel ? new Fault('unavailable', 'The backup was cancelled', EVERYDAY) : error);
+        });
     return this.operations.begin(caller, { ...shown, description: kind.texts.create, cancellable: true, run });
   }
 
@@ -85,8 +81,6 @@ export class StreamedExports {
   ): Promise<void> {
     const web = projectWeb(this.store, [order.caller.project, order.owner.project], { allowsTls12: true, silenceMs: SILENCE_MS });
     const upload = new S3Upload(new S3Object(web, target));
-    while (this.uploads >= UPLOADS_MAX) await once(this.uploadEnds, 'end', { signal });
-    this.uploads++;
     try {
       await this.send(order, upload, { target: `${new URL(target.url).origin}/${target.bucket_name}/${target.path}` }, operation, signal);
     } catch (error) {
@@ -99,9 +93,6 @@ export class StreamedExports {
         );
       });
       throw error;
-    } finally {
-      this.uploads--;
-      this.uploadEnds.emit('end');
     }
   }
 

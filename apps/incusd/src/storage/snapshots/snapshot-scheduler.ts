@@ -78,6 +78,7 @@ export class SnapshotScheduler {
     await runScheduled(this.operations, {
       description: kind.texts.expire,
       items: expired,
+      project: ({ owner }) => owner.project,
       name: ({ owner, snapshot }) => `${kind.shown(owner)}/${snapshot.name}`,
       work: ({ owner, snapshot }) => this.snapshots.remove(undefined, kind, owner, snapshot),
       stopping: this.stopping.signal,
@@ -88,6 +89,7 @@ export class SnapshotScheduler {
     await runScheduled(this.operations, {
       description: kind.texts.take,
       items: this.store.readNow((view) => kind.schedulable(view, this.thisMember.id).filter((owner) => isDue(view, kind, owner, minutes))),
+      project: (owner) => owner.project,
       name: (owner) => kind.shown(owner),
       work: (owner, signal) => this.snapshots.takeScheduled(kind, owner, signal),
       stopping: this.stopping.signal,

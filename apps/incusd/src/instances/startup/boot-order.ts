@@ -1,0 +1,116 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
+import { within } from '../../deadline.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { WorkScheduler } from '../../operations/work-scheduler.js';
+import { StoreOf } from '../../store.port.js';
+
+/** For so long in total, a shutdown keeps routers and databases running for the restricted projects that stop before them. */
+const TENANT_STOPS_MS = 60_000;
+/** Node's timers cannot wait longer. */
+const DELAY_MS_MAX = 2 ** 31 - 1;
+
+type Work = (instance: InstanceRecord) => Promise<void>;
+
+interface Batch {
+  readonly priority: number;
+  readonly run: () => Promise<unknown>;
+}
+
+const numberOf = (instance: InstanceRecord | undefined, key: string): number => Number(instance?.expandedConfig[key] ?? '0');
+const priority = (instance: InstanceRecord | undefined): number => numberOf(instance, 'boot.autostart.priority');
+const stopPriority = (instance: InstanceRecord): number => numberOf(instance, 'boot.stop.priority');
+const delayMs = (instance: InstanceRecord | undefined): number => Math.min(numberOf(instance, 'boot.autostart.delay') * 1000, DELAY_MS_MAX);
+
+/**
+ * Groups the instances that start in parallel: same priority, sorted by name. An instance with `boot.autostart.delay` ends its batch.
+ * The next batch waits for all starts, and then for that delay.
+ */
+export function startBatches(instances: readonly InstanceRecord[]): InstanceRecord[][] {
+  const batches: InstanceRecord[][] = [];
+  for (const instance of instances.toSorted((a, b) => priority(b) - priority(a) || (a.name < b.name ? -1 : 1))) {
+    const last = batches.at(-1)?.at(-1);
+    if (last === undefined || priority(last) !== priority(instance) || delayMs(last) > 0) batches.push([]);
+    batches.at(-1)?.push(instance);
+  }
+  return batches;
+}
+
+/** Batches that run one after the other. */
+class Sequence {
+  private readonly ends: { readonly priority: number; readonly ended: Promise<unknown> }[] = [];
+
+  /** @param gate What a batch waits for, besides the one before it. */
+  constructor(batches: readonly Batch[], gate: (priority: number) => Promise<unknown>) {
+    for (const batch of batches) {
+      const ended = Promise.resolve(this.ends.at(-1)?.ended)
+        .then(() => gate(batch.priority))
+        .then(batch.run);
+      this.ends.push({ priority: batch.priority, ended });
+    }
+  }
+
+  /** Resolves when the batches with a higher priority have ended. */
+  async above(limit: number): Promise<void> {
+    await this.ends.findLast((one) => one.priority > limit)?.ended;
+  }
+}
+
+/**
+ * The order in which this member's instances start and stop with the host. The projects without restrictions share one order. Each
+ * restricted project has its own, which waits for the higher priorities of the shared one, and delays no other project's start.
+ */
+@Injectable()
+export class BootOrder {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
+  ) {}
+
+  instances(): InstanceRecord[] {
+    return this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id));
+  }
+
+  /** @param start Must not throw. */
+  start(instances: readonly InstanceRecord[], stopping: AbortSignal, start: Work): Promise<void> {
+    const run = async (batch: readonly InstanceRecord[]): Promise<void> => {
+      await Promise.all(batch.map((one) => this.scheduler.run('autostart', { owner: one.project }, () => start(one))));
+      const ms = delayMs(batch.at(-1));
+      if (ms > 0) await clock.sleep(ms, stopping).catch(() => undefined);
+    };
+    return this.inOrder(instances, 0, (own) => startBatches(own).map((batch) => ({ priority: priority(batch[0]), run: () => run(batch) })));
+  }
+
+  /** @param stop Must not throw. */
+  stop(instances: readonly InstanceRecord[], stop: Work): Promise<void> {
+    return this.inOrder(instances, TENANT_STOPS_MS, (own) =>
+      [...new Set(own.map(stopPriority))]
+        .sort((a, b) => b - a)
+        .map((level) => ({ priority: level, run: () => Promise.all(own.filter((one) => stopPriority(one) === level).map(stop)) })),
+    );
+  }
+
+  /** @param patienceMs For how long the shared order waits for the higher priorities of restricted projects. */
+  private async inOrder(
+    instances: readonly InstanceRecord[],
+    patienceMs: number,
+    batchesOf: (instances: readonly InstanceRecord[]) => Batch[],
+  ): Promise<void> {
+    const restricted = new Set(this.store.readNow(listProjects).flatMap(({ name, config }) => (isRestrictedProject(config) ? [name] : [])));
+    let leftMs = patienceMs;
+    const shared: Sequence = new Sequence(batchesOf(instances.filter(({ project }) => !restricted.has(project))), async (level) => {
+      const beganMs = performance.now();
+      if (leftMs > 0) await within(leftMs, Promise.all(tenants.map((tenant) => tenant.above(level))));
+      leftMs -= performance.now() - beganMs;
+    });
+    const tenants = [...restricted].map(
+      (name) => new Sequence(batchesOf(instances.filter(({ project }) => project === name)), (level) => shared.above(level)),
+    );
+    await Promise.all([shared, ...tenants].map((sequence) => sequence.above(-Infinity)));
+  }
+}
