@@ -32,6 +32,9 @@ export interface Patience {
 /** Callers are told within five seconds that there is no majority: the last attempt takes the log up to one. */
 export const PATIENCE: Patience = { totalMs: 3800, electionMs: 10_000, repeatMs: 1000, pauseMs: 50, returnMs: 30_000 };
 
+/** Each such part of a command adds one `repeatMs`. Copies of a large one would fill a slow log faster than it is applied. */
+const REPEATED_BYTES = 128 * 1024;
+
 /**
  * Own write-sets on their way through the log. What is proposed may be lost, and may come by twice; it is repeated until
  * it comes by, because the replicas recognize it (client sessions, Raft thesis §6.3).
@@ -110,9 +113,10 @@ export class Proposals {
         if (settled() !== undefined) break;
         if (answer === 'too-large') throw tooLarge();
         if (answer !== 'refused') isMaybeInLog = true;
-        const waitMs = answer === 'accepted' ? this.patience.repeatMs : this.patience.pauseMs;
+        const waitMs = answer === 'accepted' ? this.patience.repeatMs * (1 + command.length / REPEATED_BYTES) : this.patience.pauseMs;
         const again = new Promise<void>((resolve) => (proposal.again = resolve));
-        await earliest([arrival, again], Math.min(waitMs, endMs - performance.now()));
+        // A timer can end a little early, which must not cause one more proposal.
+        await earliest([arrival, again], Math.min(waitMs, endMs - performance.now() + 2));
         if (settled() !== undefined) break;
       }
       const came = settled();
@@ -201,6 +205,7 @@ export function whyUnavailable(status: LogStatus, nameOf: (member: string) => st
   const full = voters.filter((member) => member.isFull === true).map((member) => nameOf(member.id));
   if (full.length > 0 && hasMajority(status)) return `the disk that holds the database is full on ${full.join(', ')}`;
   const missing = voters.filter((member) => !member.reachable).map((member) => nameOf(member.id));
-  if (missing.length === 0) return 'no leader is elected yet';
+  if (missing.length === 0)
+    return status.leader === undefined ? 'no leader is elected yet' : 'the database is too busy, or its disk is too slow';
   return `${voters.length - missing.length} of ${voters.length} database members are reachable, missing: ${missing.join(', ')}`;
 }
