@@ -1,7 +1,13 @@
+import { schemaVersion } from '../migrations/migrate.js';
 import type { Connection } from '../sqlite/connection.js';
 import type { StoreRules } from './rules.js';
 import type { Commit, Revision } from './store.types.js';
 import { decodeOutcome, encodeOutcome, type Outcome } from './write-set.js';
+
+/** Small commits can pass the limit by 16 MiB between two checks. */
+export const HISTORY_BYTES = { max: 64 * 1024 * 1024, small: 32 * 1024, checkedEvery: 512 };
+/** An older member could not read an empty outcome in a snapshot. */
+const EMPTY_OUTCOMES_SCHEMA = 24;
 
 /**
  * The last transactions, kept in the replica itself so that every member has the same ones, snapshots included. They
@@ -16,8 +22,21 @@ export function createHistory(connection: Connection): void {
 
 export function remember(connection: Connection, revision: Revision, id: string, outcome: Outcome, rules: StoreRules): void {
   const name = rules.nameOf(id, revision, 'certified');
-  connection.run('INSERT INTO commits (revision, id, outcome) VALUES (?, ?, ?)', revision, name, encodeOutcome(outcome));
+  const text = encodeOutcome(outcome);
+  connection.run('INSERT INTO commits (revision, id, outcome) VALUES (?, ?, ?)', revision, name, text);
   connection.run('DELETE FROM commits WHERE revision <= ?', revision - rules.historyRevisions);
+  if (text.length > HISTORY_BYTES.small || revision % HISTORY_BYTES.checkedEvery === 0) forgetOldOutcomes(connection, revision);
+}
+
+/** The ids stay, because certification needs them. */
+function forgetOldOutcomes(connection: Connection, newest: Revision): void {
+  if (schemaVersion(connection) < EMPTY_OUTCOMES_SCHEMA) return;
+  connection.run(
+    `UPDATE commits SET outcome = '' WHERE revision < ? AND octet_length(outcome) > 0 AND revision <= (
+       SELECT max(revision) FROM (SELECT revision, sum(octet_length(outcome)) OVER (ORDER BY revision DESC) AS bytes FROM commits)
+       WHERE bytes > ?)`,
+    ...[newest, HISTORY_BYTES.max],
+  );
 }
 
 /** @param revision The one it was refused at. */
@@ -38,6 +57,6 @@ export function commitsAfter(connection: Connection, from: Revision, upTo: Revis
     from,
     upTo,
   );
-  if (rows.length !== Math.max(0, upTo - from)) return undefined;
+  if (rows.length !== Math.max(0, upTo - from) || rows[0]?.outcome === '') return undefined;
   return rows.map((row) => ({ revision: row.revision, ...decodeOutcome(row.outcome) }));
 }
