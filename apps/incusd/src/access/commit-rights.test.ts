@@ -1,9 +1,11 @@
 import { once } from 'node:events';
 import { request } from 'node:https';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { AuthTokenSecret } from '@incus/api/access/auth-token.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
+import { until } from '../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 
 const EMPTY = { source: { type: 'none' }, devices: { root: { type: 'disk', path: '/', pool: 'pool' } } };
@@ -70,6 +72,23 @@ test('an operation of a certificate fails when that is removed or loses the proj
   expect(await snapshotDuring('c', removed.ask, () => slice.ok('DELETE', removed.path))).toEqual([expect.stringContaining(REVOKED), false]);
   expect(await snapshotDuring('d', narrowed.ask, limit(narrowed.path, 'other'))).toEqual([expect.stringContaining(REDUCED), false]);
   expect(await snapshotDuring('e', kept.ask, limit(kept.path, 'web'))).toEqual(['', true]);
+});
+
+test('a PATCH, whose event names no requestor, is checked too', async () => {
+  const { ask, path } = await tenant('patcher');
+  await slice.outcome(await slice.ask('POST', '/1.0/instances?project=web', { name: 'patched', ...EMPTY }));
+  const runtime = slice.get(InstanceRuntime);
+  const id = slice.store.readNow((view) => getInstance(view, 'web', 'patched').id);
+  await runtime.exclusive(id, 'update', async () => {
+    const waits = jest.spyOn(runtime, 'exclusive');
+    const answer = ask('PATCH', '/1.0/instances/patched?project=web', { config: { 'user.late': 'yes' } }).catch(() => 'closed');
+    await until(() => waits.mock.calls.length > 0, 5000, 'the request to wait');
+    waits.mockRestore();
+    await slice.ok('DELETE', path);
+    expect(await answer).toBe('closed');
+  });
+  const config = await runtime.exclusive(id, 'update', () => slice.store.read((view) => getInstance(view, 'web', 'patched').config));
+  expect(config['user.late']).toBeUndefined();
 });
 
 test('a revocation ends a request for a new token whose body has not arrived', async () => {

@@ -19,6 +19,7 @@ export class TlsConnections {
     const connection = this.connectionOf(fingerprint, request.socket);
     connection.request = request;
     connection.response = response;
+    response?.setMaxListeners(response.getMaxListeners() + 1);
     response?.once('close', () => {
       if (connection.response !== response) return;
       connection.request = undefined;

@@ -52,6 +52,7 @@ const LIMITS: Readonly<Record<string, Check>> = {
   'limits.memory': optional(isSize),
   'limits.processes': optional(isUint32),
   'limits.cpu': optional(isUint32),
+  'limits.database': optional(isSize),
   'limits.disk': optional(isSize),
   'limits.networks': optional(isUint32),
 };

@@ -22,6 +22,10 @@ export const PROJECT_TEXTS: KeyTexts = {
   'limits.containers': ['Number of containers.', 'no limit'],
   'limits.cpu': ['Sum of `limits.cpu` of all instances. Each instance then needs the key.', 'no limit'],
   'limits.disk': ['Sum of the sizes of all volumes, images, exports and running uploads. Each volume then needs a size.', 'no limit'],
+  'limits.database': [
+    'Size of the configuration of all objects and snapshots in the database.',
+    'no limit; restricted: 8MiB, and 512KiB for each instance',
+  ],
   'limits.disk.pool.*': ['The same limit for one storage pool.', 'no limit'],
   'limits.instances': ['Number of instances.', 'no limit'],
   'limits.memory': ['Sum of `limits.memory` of all instances. Each instance then needs the key.', 'no limit'],

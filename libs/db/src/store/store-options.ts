@@ -1,7 +1,7 @@
 import type { ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
 import type { Patience } from './proposals.js';
 import type { StoreRules } from './rules.js';
-import type { CommitCheck } from './store.types.js';
+import type { CommitCheck, OutcomeCheck } from './store.types.js';
 
 export interface StoreOptions {
   /** The replica's file. */
@@ -21,6 +21,7 @@ export interface StoreOptions {
   readonly onBackground?: (error: unknown) => void;
   /** Every transaction has to pass it, except the SQL of operators. */
   readonly check?: CommitCheck;
+  readonly quota?: OutcomeCheck;
   /** For the simulation, which puts wrong ones in their place. */
   readonly rules?: StoreRules;
 }

@@ -94,6 +94,7 @@ export class Store implements LogSink {
     this.transactions = new Transactions(this.proposals, {
       writerLock: this.writerLock,
       location: options.location,
+      quota: options.quota,
       replica: () => this.replica,
       revision: () => this.current,
       status: () => this.engine.status(),

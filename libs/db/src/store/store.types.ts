@@ -10,7 +10,7 @@ export type Revision = number;
 export interface AnnouncedEvent {
   readonly project: string;
   readonly lifecycle: EventLifecycle;
-  /** Runs in the transaction that announces it, and is not stored. @throws Fault, which rolls the transaction back */
+  /** Every event of a request has it. It runs in the transaction that announces the event, and is not stored. @throws Fault, which rolls the transaction back */
   readonly check?: (view: View) => void;
 }
 
@@ -71,3 +71,6 @@ export interface CommitCheck {
    */
   run(before: View, after: View, changes: readonly CapturedChange[]): void;
 }
+
+/** Runs at the end of every transaction that has changed something, on this member only. @throws Fault, which rolls it back */
+export type OutcomeCheck = (after: View, changes: readonly CapturedChange[], events: readonly AnnouncedEvent[]) => void;

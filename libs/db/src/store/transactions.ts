@@ -10,9 +10,9 @@ import { pause } from './pause.js';
 import type { Proposals } from './proposals.js';
 import type { Replica } from './replica.js';
 import { RowLocks } from './row-locks.js';
-import type { CommittedEvent, Revision, Tx } from './store.types.js';
+import type { AnnouncedEvent, CommittedEvent, OutcomeCheck, Revision, Tx } from './store.types.js';
 import type { WriterLock } from './writer-lock.js';
-import { txOf } from './views.js';
+import { txOf, viewOf } from './views.js';
 import { encodeCommand, isTooLarge, type Outcome, tooLarge, type WriteSet } from './write-set.js';
 
 /** Keys reserved for a transaction that ran out of those of one table; doubled each time it does so again. */
@@ -31,6 +31,7 @@ export interface ChangedStore {
   readonly writerLock: WriterLock;
   /** This member's name. */
   readonly location: (() => string) | undefined;
+  readonly quota: OutcomeCheck | undefined;
   replica(): Replica;
   revision(): Revision;
   status(): LogStatus;
@@ -163,7 +164,7 @@ export class Transactions {
     const replica = store.replica();
     const base = store.revision();
     const { writer, tracer, applier } = replica;
-    const events: CommittedEvent[] = [];
+    const events: (AnnouncedEvent & CommittedEvent)[] = [];
     const over = { isOver: false };
     const isOver = (): boolean => over.isOver;
     let exhausted: IdsExhausted | undefined;
@@ -189,9 +190,10 @@ export class Transactions {
       if (!writer.raw.inTransaction) throw new Fault('internal', 'SQLite rolled back the transaction');
       const { statements, unrepeatable, isInRows } = tracer.end();
       const trace = isExact ? undefined : statements;
-      const outcome: Outcome = { changes: takeCaptured(writer), events };
+      const outcome: Outcome = { changes: takeCaptured(writer), events: events.map(({ check: _check, ...stored }) => stored) };
       if (outcome.changes.length === 0 && events.length === 0) return { result, proposal: undefined };
       if (unrepeatable !== undefined) throw invalid(`A change cannot depend on ${unrepeatable}`);
+      store.quota?.(viewOf(writer, base), outcome.changes, events);
       const writeSet = { kind: 'write-set', id, base, trace, overtaken, outcome } as const;
       const whole = encodeCommand(writeSet);
       const isWhole = !isTooLarge(whole);

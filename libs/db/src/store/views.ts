@@ -1,7 +1,7 @@
 import { invariant } from '@incus/base/invariant.js';
 import type { Connection } from '../sqlite/connection.js';
 import type { Replica } from './replica.js';
-import type { CommittedEvent, Revision, Tx, View } from './store.types.js';
+import type { AnnouncedEvent, CommittedEvent, Revision, Tx, View } from './store.types.js';
 
 /** What a read sees. */
 export const viewOf = (connection: Connection, revision: Revision): View => ({
@@ -27,8 +27,8 @@ export function txOf(
     manager: dataSource.manager,
     run: (sql, ...params) => open().run(sql, ...params),
     nextId,
-    emit: ({ check, ...event }) => {
-      check?.(tx);
+    emit: (event) => {
+      event.check?.(tx);
       events.push({ ...event, atMs: Date.now(), location: location?.() ?? 'none' });
     },
   };
@@ -37,7 +37,7 @@ export function txOf(
 
 interface TxParts {
   /** Takes what the work announces. */
-  readonly events: CommittedEvent[];
+  readonly events: (AnnouncedEvent & CommittedEvent)[];
   readonly location: (() => string) | undefined;
   readonly nextId: Tx['nextId'];
   readonly isOver: () => boolean;

@@ -9,7 +9,7 @@ import {
   updateInstance,
 } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { AnnouncedEvent, Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { demandReferences } from '../../access/referenced-objects.js';
 import { StoreOf } from '../../store.port.js';
@@ -62,8 +62,10 @@ export class InstanceUpdateService {
       });
       await this.checks.raw(after, { config: before.expandedConfig, devices: before.expandedDevices });
       const complete = withCloudInitId(before, await this.withDeviceKeys(before, after));
-      const requestor = options.announce === 'by-name' ? caller : undefined;
-      await this.live.applyAndCommit(before, complete, () => this.storeUpdate(before, complete, requestor));
+      const event = eventOf(caller, 'instance-updated', before);
+      const announced =
+        options.announce === 'by-name' ? event : { ...event, lifecycle: eventOf(undefined, 'instance-updated', before).lifecycle };
+      await this.live.applyAndCommit(before, complete, () => this.storeUpdate(before, complete, announced));
       this.guests.changed(before, complete);
       this.runtime.tellChange(id);
       await this.live.reattach(before, complete);
@@ -98,7 +100,7 @@ export class InstanceUpdateService {
     return this.live.withRunKeys(before, complete);
   }
 
-  private async storeUpdate(before: InstanceRecord, complete: InstanceRecord, requestor: Caller | undefined): Promise<void> {
+  private async storeUpdate(before: InstanceRecord, complete: InstanceRecord, event: AnnouncedEvent): Promise<void> {
     let isReady = false;
     await this.store.transaction(async (tx) => {
       // The instance may have stopped or reported that it is ready during the update. Those keys keep their new values.
@@ -109,7 +111,7 @@ export class InstanceUpdateService {
       const content = { ...complete, config: { ...complete.config, ...Object.fromEntries(news) } };
       isReady = isTrue(content.config[READY_KEY]);
       await updateInstance(tx, before.id, effectiveProject(tx, before.project, 'profiles'), content);
-      tx.emit(eventOf(requestor, 'instance-updated', before));
+      tx.emit(event);
     });
     this.runtime.setReady(before.id, isReady);
   }
