@@ -94,7 +94,7 @@ export interface InstanceSource {
   refresh_exclude_older?: boolean;
   /** A refresh also gives the instance the keys, devices and profiles of this request, in the same change as its files. */
   x_refresh_config?: boolean;
-  /** Of a copy: the `volatile.uuid.generation` of the source whose configuration the request has. The copy fails if that has changed. */
+  /** Of a copy: `volatile.uuid.generation` and root pool of the source, with a space between. The copy fails if they have changed. */
   x_generation?: string;
   project?: string;
   allow_inconsistent: boolean;

@@ -1,6 +1,6 @@
 import { StatusCode } from '@incus/api/values/envelope.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import { GENERATION_KEY, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
+import { dataVersionOf, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
 import type { Instance, InstancePut } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import { messageOf } from '@incus/base/fault.js';
@@ -216,7 +216,9 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
   };
   const bodyWith = (more: object): object => ({ ...put, type: instance.type, source: { ...common, ...more } });
   if (await copiesByItself(copying, instance.location)) {
-    const generation = (await target.hasExtension('x_refresh_config')) ? { x_generation: instance.config[GENERATION_KEY] } : {};
+    const generation = (await target.hasExtension('x_refresh_config'))
+      ? { x_generation: dataVersionOf(instance.config, instance.expanded_devices ?? {}) }
+      : {};
     const body = bodyWith({ ...localSource(copying, instance.name), ...generation });
     await runOperation(target, progress, { method: 'POST', url: '/1.0/instances', body });
   } else {

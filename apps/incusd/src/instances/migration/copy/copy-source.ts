@@ -1,5 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
-import { GENERATION_KEY, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
+import { dataVersionOf, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
@@ -49,6 +49,6 @@ export const copiedConfig = (config: ConfigMap): ConfigMap =>
 
 /** @param post Its configuration may come from an earlier look at the source than `before`. @throws Fault `conflict` */
 export function requireSameSource(post: InstancesPost, before: CopySource, now: CopySource): void {
-  const generation = post.source.x_generation || before.instance.config[GENERATION_KEY];
-  if (now.snapshot === undefined && now.instance.config[GENERATION_KEY] !== generation) throw conflict(SOURCE_REPLACED);
+  const versionOf = ({ instance }: CopySource): string => dataVersionOf(instance.config, instance.expandedDevices);
+  if (now.snapshot === undefined && versionOf(now) !== (post.source.x_generation || versionOf(before))) throw conflict(SOURCE_REPLACED);
 }

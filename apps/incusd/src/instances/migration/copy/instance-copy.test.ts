@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { dataVersionOf } from '@incus/api/instances/generation.js';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
@@ -61,8 +62,11 @@ test('a copy of a snapshot has the files and configuration of that snapshot', as
 });
 
 test('a copy is refused if its configuration is that of the source before a restore', async () => {
-  expect(await slice.outcome(await copy('mixed', { x_generation: 'earlier' }))).toContain('was restored, rebuilt or refreshed');
-  await done(copy('mixed', { x_generation: (await instance('c1')).config['volatile.uuid.generation'] }));
+  expect(await slice.outcome(await copy('mixed', { x_generation: 'earlier' }))).toContain('was restored, rebuilt, refreshed or moved');
+  const { config, expanded_devices: devices } = await instance('c1');
+  const elsewhere = dataVersionOf(config, { root: { type: 'disk', path: '/', pool: 'other' } });
+  expect(await slice.outcome(await copy('mixed', { x_generation: elsewhere }))).toContain('or moved');
+  await done(copy('mixed', { x_generation: dataVersionOf(config, devices ?? {}) }));
 });
 
 test('values in the request override those of the source', async () => {
