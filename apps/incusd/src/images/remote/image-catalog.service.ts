@@ -48,7 +48,12 @@ export class ImageCatalogService {
     const client = this.servers.streams(project, server);
     return {
       server,
-      images: runnableImages(await this.imagesAt(`${this.servers.idOf(project)} ${client.url}`, client), this.architectures()),
+      images: runnableImages(
+        await this.imagesAt(`${this.servers.idOf(project)} ${client.url}`, () =>
+          this.servers.lookUp(project, undefined, () => download(client)),
+        ),
+        this.architectures(),
+      ),
     };
   }
 
@@ -59,10 +64,10 @@ export class ImageCatalogService {
     return new Set(hosts.map(({ arch }) => architectureOf(arch)));
   }
 
-  private imagesAt(key: string, client: StreamsServer): Promise<readonly OfferedImage[]> {
+  private imagesAt(key: string, list: () => Promise<OfferedImage[]>): Promise<readonly OfferedImage[]> {
     const known = this.kept.get(key);
     if (known !== undefined && performance.now() < known.expiresAt) return known.images;
-    const entry = { expiresAt: performance.now() + KEPT_MS, images: download(client) };
+    const entry = { expiresAt: performance.now() + KEPT_MS, images: list() };
     this.kept.delete(key);
     this.kept.set(key, entry);
     for (const old of [...this.kept.keys()].slice(0, -SERVERS_MAX)) this.kept.delete(old);

@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { type DocumentCache, type KeptDocument, SimplestreamsClient } from '@incus/client/simplestreams/simplestreams-client.js';
 import type { WebClient } from '@incus/client/web/web-client.js';
@@ -16,6 +16,7 @@ import { Locks } from '@incus/base/locks.js';
 import { Skopeo } from '@incus/drivers/image/oci/skopeo.js';
 import { Settings } from '../../config/settings.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
+import { WorkScheduler } from '../../operations/work-scheduler.js';
 import { OciServer } from './oci-server.js';
 
 /** Servers of images, reached as the configuration has it. */
@@ -28,10 +29,25 @@ export class RemoteServers {
     @StoreOf private readonly store: Store,
     @Settings private readonly settings: Settings,
     @PeersOf private readonly peers: Peers,
+    @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
   ) {}
 
   /** @throws Fault `invalid` for a place that cannot be one, `forbidden` for one that the project may not use. */
   at(project: string, place: RemotePlace): RemoteServer {
+    const server = this.unscheduled(project, place);
+    return {
+      find: (name, type, signal, architecture) => this.lookUp(project, signal, () => server.find(name, type, signal, architecture)),
+      architectures: (name, type, signal) => this.lookUp(project, signal, () => server.architectures(name, type, signal)),
+      receive: (fingerprint, options) =>
+        this.scheduler.run('imageDownload', { owner: project, signal: options.signal }, () => server.receive(fingerprint, options)),
+    };
+  }
+
+  lookUp<T>(project: string, signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
+    return this.scheduler.run('imageLookup', { owner: project, signal }, work);
+  }
+
+  private unscheduled(project: string, place: RemotePlace): RemoteServer {
     if (place.protocol === 'oci') return this.registry(project, place);
     if (place.protocol === 'simplestreams') return this.streams(project, place.server, place.certificate);
     const web = this.web(project, place.server, place.certificate);
