@@ -74,6 +74,10 @@ export class OperatedCluster {
     return this.members.member(Number(member.slice(1)));
   }
 
+  address(member: string): string {
+    return this.addresses.get(member) ?? '';
+  }
+
   api(member: string): Api {
     const api = this.apis.get(member) ?? new Api(join(this.daemon(member).dir, 'unix.socket'));
     this.apis.set(member, api);

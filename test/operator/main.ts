@@ -13,6 +13,7 @@ const { values } = parseArgs({
     silences: { type: 'string', default: '0.01' },
     'clock-jumps': { type: 'string', default: '0.003' },
     outages: { type: 'string', default: '0.2' },
+    tenants: { type: 'string', default: '0.1' },
     round: { type: 'string', default: String(ROUND_STEPS) },
     shrink: { type: 'string', default: '300' },
     without: { type: 'string', multiple: true, default: [] },
@@ -22,7 +23,10 @@ const { values } = parseArgs({
   },
 });
 
-function numberOf(name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'outages' | 'round' | 'shrink', max: number): number {
+function numberOf(
+  name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'outages' | 'tenants' | 'round' | 'shrink',
+  max: number,
+): number {
   const value = Number(values[name]);
   if (!(value >= 0 && value <= max)) throw new Error(`Invalid --${name} "${values[name]}": use a number from 0 to ${max}`);
   return value;
@@ -43,6 +47,7 @@ const { steps, succeeded, findings } = await new Operator({
   silences: numberOf('silences', 1),
   clockJumps: numberOf('clock-jumps', 1),
   outages: numberOf('outages', 1),
+  tenants: numberOf('tenants', 1),
   roundSteps: Math.max(1, numberOf('round', 1e9)),
   without: Object.keys(STEP_KINDS).filter((kind) => !isChosen(kind)),
   isReal: values.real,
@@ -52,7 +57,7 @@ const { steps, succeeded, findings } = await new Operator({
   ...(values.verbose ? { onAction: (action) => console.log(linesOf(action).join('\n')) } : {}),
 }).run();
 const untried = Object.keys(STEP_KINDS).filter((kind) => isChosen(kind) && !succeeded.includes(kind));
-if (untried.length > 0) console.log(`Never succeeded: ${untried.join(', ')}`);
+if (untried.length > 0 && succeeded.some((kind) => kind !== 'tenant')) console.log(`Never succeeded: ${untried.join(', ')}`);
 console.log(
   `Seed ${seed}: ${steps} steps in ${Math.round(process.uptime())} s; ${succeeded.length} commands succeeded; ${succeeded.filter((kind) => kind === 'heal').length} instances and volumes healed; ${findings.length} findings`,
 );

@@ -9,6 +9,7 @@ import { OperatedCluster } from './cluster.js';
 import { type Action, type Finding, linesOf } from './script.js';
 import { Session } from './session.js';
 import { shrink } from './shrink.js';
+import { TenantRound } from './tenants/tenant-round.js';
 import type { State } from './world.js';
 
 export const ROUND_STEPS = 150;
@@ -18,6 +19,8 @@ export interface OperatorOptions extends Mix {
   readonly seed: number;
   readonly steps: number;
   readonly roundSteps?: number;
+  /** The share of rounds that two tenants play instead of the administrator. */
+  readonly tenants?: number;
   readonly isReal?: boolean;
   /** For how long it may shorten the script of each finding. */
   readonly shrinkMs?: number;
@@ -55,25 +58,48 @@ export class Operator {
   async run(): Promise<Summary> {
     const host = { isReal: this.options.isReal === true, hasRestic: existsSync(join(ROOT, '.build/native/restic')) };
     const [findings, succeeded]: [string[], string[]] = [[], []];
+    const note = (report: string): void => {
+      findings.push(report);
+      this.options.onFinding?.(report);
+    };
     let steps = 0;
     try {
       for (let seed = this.options.seed; steps < this.options.steps && !this.isInterrupted; seed++) {
         const [random, length] = [new Seeded(seed), Math.min(this.options.steps - steps, this.options.roundSteps ?? ROUND_STEPS)];
+        // Not drawn from `random`, so that a seed gives the same commands with every share.
+        if (host.hasRestic && !host.isReal && new Seeded(~seed).chance(this.options.tenants ?? 0)) {
+          const { report, writes } = await this.playTenants(random, seed, length);
+          steps += length;
+          succeeded.push(...Array.from({ length: writes }, () => 'tenant'));
+          if (report !== undefined) note(report);
+          continue;
+        }
         const round = await this.play((state, at) => {
           if (at < length) return chooseAction(random, state, host, this.options);
           return at === length ? chooseEnding(random, state, this.options) : undefined;
         });
         steps += round.script.length;
         succeeded.push(...round.succeeded);
-        if (round.finding === undefined) continue;
-        const report = await this.report(round, seed);
-        findings.push(report);
-        this.options.onFinding?.(report);
+        if (round.finding !== undefined) note(await this.report(round, seed));
       }
     } finally {
       await this.discardCluster();
     }
     return { steps, succeeded, findings };
+  }
+
+  private async playTenants(random: Seeded, seed: number, steps: number): Promise<{ readonly report?: string; readonly writes: number }> {
+    const cluster = (this.cluster ??= await OperatedCluster.start(false));
+    await cluster.clearArchive();
+    const round = new TenantRound(cluster, random);
+    const finding = await round.run(steps);
+    if (finding === undefined) return { writes: round.succeeded };
+    await this.discardCluster();
+    const lines = [...round.script, ...finding.details].map((line) => `  ${line}`);
+    return {
+      report: [`${finding.title} (again: --tenants 1 --seed ${seed} --steps ${steps})`, ...lines].join('\n'),
+      writes: round.succeeded,
+    };
   }
 
   /** @param restores Whether to restore every snapshot, export and backup before everything is deleted. */

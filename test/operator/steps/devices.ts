@@ -10,7 +10,12 @@ function makeDependent(world: World, instance: Instance, disk: string): void {
   const key = get(instance.disks, disk);
   const volume = get(world.volumes, key);
   requireThat(!isDependent(world, key), 'a volume that is not dependent yet');
-  requireThat(canBeDependent(volume) && usersOf(world, key).length === 1, 'a local volume without snapshots and other users');
+  // It may still have the snapshots that it got from this instance before.
+  const hasOwn = Object.keys(volume.snapshots).some((name) => !(name in instance.snapshots));
+  requireThat(
+    volume.pool !== SHARED_POOL && !hasOwn && usersOf(world, key).length === 1,
+    'a local volume without own snapshots and other users',
+  );
   for (const [name, snapshot] of Object.entries(instance.snapshots)) {
     volume.snapshots[name] ??= volume.marker;
     if (snapshot.disks[disk] !== key) delete snapshot.dependents[disk];
@@ -39,7 +44,9 @@ function attach(choice: Choice, dependent: string): Step {
     },
     // A block volume has one user, unless it has `security.shared`.
     mayFail: (world) =>
-      isBroken(get(world.instances, key)) || (type === 'block' && usersOf(world, keyFor(get(world.instances, key))).length > 0),
+      isBroken(get(world.instances, key)) ||
+      (dependent !== '' && !canBeDependent(get(world.volumes, keyFor(get(world.instances, key))))) ||
+      (type === 'block' && usersOf(world, keyFor(get(world.instances, key))).length > 0),
   };
 }
 

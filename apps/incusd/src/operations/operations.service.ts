@@ -63,6 +63,11 @@ export class OperationsService {
     return operation;
   }
 
+  /** Also those that have just ended. */
+  all(): Operation[] {
+    return [...this.operations.values()];
+  }
+
   has(id: string): boolean {
     return this.operations.has(id);
   }

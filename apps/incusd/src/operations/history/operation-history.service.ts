@@ -42,6 +42,7 @@ const endMsOf = ({ operation }: HistoryEntry): number => Date.parse(operation.up
 @Injectable()
 export class OperationHistory {
   private readonly running = new Map<string, HistoryEntry>();
+  private readonly belongings = new WeakMap<Operation, Belonging>();
   private readonly files: HistoryFiles;
   /** The operations for {@link beforeRestart}, by their ids. Read once, at the first request. */
   private earlier: Promise<ReadonlyMap<string, HistoryEntry>> | undefined;
@@ -160,9 +161,10 @@ export class OperationHistory {
 
   /** Tokens do no work, and some of them outlive the daemon. */
   private record(operation: Operation): void {
-    if (!operation.isWork) return;
     try {
-      const belonging = this.running.get(operation.id) ?? this.identify(operation);
+      const belonging = this.belongings.get(operation) ?? this.identify(operation);
+      this.belongings.set(operation, belonging);
+      if (!operation.isWork) return;
       this.running.delete(operation.id);
       const entry = entryOf(operation, belonging);
       this.files.append(lineOf(entry));
@@ -179,11 +181,13 @@ export class OperationHistory {
     }));
   }
 
-  /** A running operation follows the rename of its project, and does not pass to the next project, token or user of a name. */
+  /** An operation in memory follows the rename of its project, and does not pass to the next project, token or user of a name. */
   private followNames(): void {
     const projects = this.projectNames();
-    for (const [id, { project, requestor, holder }] of this.running) {
-      const operation = this.operations.get(id);
+    for (const operation of this.operations.all()) {
+      const [belonging, requestor] = [this.belongings.get(operation), operation.caller?.requestor];
+      if (belonging === undefined) continue;
+      const { project, holder } = belonging;
       if (project.id !== undefined && project.cluster === this.store.cluster) operation.project = projects.get(project.id) ?? '';
       if (requestor !== undefined && this.store.readNow((view) => holderOf(view, requestor)).id !== holder) operation.disown();
     }
