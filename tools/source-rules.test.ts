@@ -117,3 +117,30 @@ test('only the listed constructors take more than six arguments, and the list ha
     .map(({ path, text }) => [path, mostArguments(ts.createSourceFile(path, text, ts.ScriptTarget.Latest))] as const);
   expect(Object.fromEntries(found.filter(([, count]) => count > ARGUMENTS_MAX))).toEqual(LONG_CONSTRUCTORS);
 });
+
+/** They handle data from outside. */
+const CONFINED = /^(skopeo|umoci|restic|lego|tar|tar2sqfs|sqfs2tar|unsquashfs|qemu-img|p?bzip2|i?gzip|pigz|xz|lzma|zstd|lz4)$/;
+/** The first gives its commands to `startReader`, which always confines. The second only looks for programs. */
+const WITHOUT_CALLS = /\/(archive-stream|container-probes)\.ts$/;
+
+/** The lines of commands in whose function no confinement is declared. */
+function unconfinedCommands(node: ts.Node, source: ts.SourceFile, owner?: ts.Node): number[] {
+  const within = owner ?? (ts.isFunctionDeclaration(node) || ts.isMethodDeclaration(node) ? node : undefined);
+  const [first, ...rest] = ts.isArrayLiteralExpression(node) ? node.elements : [];
+  const isNamed = (word: ts.Node | undefined): boolean => word !== undefined && ts.isStringLiteral(word) && CONFINED.test(word.text);
+  const isCommand = first !== undefined && (isNamed(first) ? !isNamed(rest[0]) : /program\.path$/.test(first.getText(source)));
+  const isDeclared = /\bconfinement\b/.test(within?.getText(source) ?? '');
+  const found = isCommand && !isDeclared ? [source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1] : [];
+  node.forEachChild((child) => void found.push(...unconfinedCommands(child, source, within)));
+  return found;
+}
+
+test('each call of a program that handles data from outside declares its confinement', () => {
+  const offenders = (path: string, text: string): string[] => {
+    const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest);
+    return unconfinedCommands(source, source).map((line) => `${path}:${line}`);
+  };
+  expect(offenders('new.ts', "function unpack() { return run(['tar', '-x']); }")).toEqual(['new.ts:1']);
+  const sources = ['apps/incusd/src', 'libs/drivers/src'].flatMap(sourcesIn).filter(({ text }) => text.includes('programs/process.js'));
+  expect(sources.filter(({ path }) => !WITHOUT_CALLS.test(path)).flatMap(({ path, text }) => offenders(path, text))).toEqual([]);
+});

@@ -10,7 +10,7 @@ import { Store, type StoreOptions } from '@incus/db/store/store.js';
 import { storedFormerNodes, storedPeers } from '@incus/db/repositories/cluster/stored-peers.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { libc } from '@incus/drivers/host/libc.js';
-import { closeProcessBroker, openProcessBroker } from '@incus/drivers/host/programs/process.js';
+import { closeProcessBroker, openProcessBroker, sandbox } from '@incus/drivers/host/programs/process.js';
 import { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js';
 import { ServiceManager } from '@incus/drivers/host/programs/service-manager.js';
 import { activateIfNeeded } from './activation.js';
@@ -100,6 +100,7 @@ async function runDaemon(given: Flags): Promise<void> {
   process.umask(0o022);
   // The working directory may be deleted while the daemon runs. Worker threads and rsync would then fail to start.
   process.chdir('/');
+  sandbox.ownFolders = [settings.paths.dir, settings.paths.run, settings.paths.logs, settings.paths.cache];
   if (!settings.fake && !existsSync(settings.paths.sidecar))
     throw new Fault('unavailable', 'The program incus-sidecar is missing. Reinstall the package, or set INCUS_SIDECAR to its path');
   const log = createLog(settings);

@@ -39,6 +39,7 @@ static const struct {
 	{ "port", command_port },
 	{ "proxy", command_proxy },
 	{ "relay", command_relay },
+	{ "sandbox", command_sandbox },
 	{ "shift", command_shift },
 	{ "stage", command_stage },
 	{ "unmount", command_unmount },

@@ -37,6 +37,7 @@ int command_nodes(int argc, char **argv);
 int command_port(int argc, char **argv);
 int command_proxy(int argc, char **argv);
 int command_relay(int argc, char **argv);
+int command_sandbox(int argc, char **argv);
 int command_shift(int argc, char **argv);
 int command_stage(int argc, char **argv);
 int command_unmount(int argc, char **argv);
@@ -96,6 +97,15 @@ int confinement_open_label(struct confinement *confinement);
 /* To be called inside the namespaces, as root there. Returns a word for what failed, or NULL. */
 const char *confinement_apply(const struct confinement *confinement);
 const char *confinement_seccomp(const struct confinement *confinement);
+
+/* sandbox.c: gives a tree to a user, its top last. It follows no link and stays in one file system. Returns -1 on failure. */
+int own_tree(const char *path, uid_t uid, gid_t gid);
+
+/* sandbox-filter.c */
+struct allowed_calls {
+	bool network, unix_sockets, special_files, ioctls;
+};
+int filter_calls(struct allowed_calls allowed);
 
 /* The address of the supervisor's socket. `run_dir` is open, because its path may be too long for an address. */
 struct sockaddr_un supervisor_address(int run_dir);

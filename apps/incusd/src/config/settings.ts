@@ -1,8 +1,8 @@
-import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { invalid } from '@incus/base/fault.js';
+import { findSidecar } from '@incus/drivers/host/programs/sidecar-path.js';
 import { type HandedDescriptor, handedDescriptors, handedSocket } from '@incus/drivers/host/programs/service-manager.js';
 import { port } from '../port.js';
 
@@ -130,7 +130,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
       revocations: join(dir, 'ca.crl'),
       clusterCertificate: join(dir, 'cluster.crt'),
       clusterKey: join(dir, 'cluster.key'),
-      sidecar: environment['INCUS_SIDECAR'] ? resolve(environment['INCUS_SIDECAR']) : (findSidecar() ?? ''),
+      sidecar: findSidecar(environment),
     },
     group: flags.group,
     logFile: flags.logfile ? resolve(flags.logfile) : undefined,
@@ -160,13 +160,4 @@ const ownHome = (): string => fileURLToPath(import.meta.url).replace(/^(.*\/)app
 function restartSeconds(text: string): number {
   if (!/^\d{1,5}$/.test(text)) throw invalid(`INCUS_RESTART_TIMEOUT must be a number of seconds, not ${JSON.stringify(text)}`);
   return Number(text);
-}
-
-/** In some directory above the daemon's: where packages install it, or where the build leaves it. */
-function findSidecar(): string | undefined {
-  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
-    const places = [join(folder, 'incus-sidecar'), join(folder, '.build/native/incus-sidecar')];
-    const found = places.find((path) => existsSync(path));
-    if (found !== undefined || folder === dirname(folder)) return found;
-  }
 }

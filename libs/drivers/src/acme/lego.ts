@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { type Confinement, pathsIn } from '../host/programs/confinement.js';
 import { type ProcessResult, run } from '../host/programs/process.js';
 
 export type Challenge =
@@ -56,11 +57,13 @@ export async function orderCertificate(order: Order, directory: string, signal: 
 async function runLego(order: Order, path: string, signal: AbortSignal): Promise<ProcessResult> {
   try {
     // Debian's builds report the version "dev", so only the help tells what they take.
-    const helps = [await run(['lego', '--help'], { signal }), await run(['lego', 'run', '--help'], { signal })];
+    const asking = { signal, confinement: { user: 'lego' } } as const;
+    const helps = [await run(['lego', '--help'], asking), await run(['lego', 'run', '--help'], asking)];
     const { args, env } = legoCommand(order, path, { global: helps[0]?.stdout ?? '', run: helps[1]?.stdout ?? '' });
     return await run(['lego', ...args], {
       env: { ...(process.env as Record<string, string>), ...env },
       cwd: path,
+      confinement: confinementOf(order, path),
       timeoutMs: ORDER_MS,
       signal,
     });
@@ -68,6 +71,24 @@ async function runLego(order: Order, path: string, signal: AbortSignal): Promise
     // No cause: its details have the arguments.
     throw new Fault('internal', messageOf(error));
   }
+}
+
+/** DNS providers that find credentials in root's home directory, run a vendor's program, or keep a file of their own. */
+const HOST_FILES = new Map<string, Confinement['host']>([
+  ...['route53', 'lightsail', 'gcloud', 'designate', 'edgedns', 'oraclecloud', 'hyperone'].map((name) => [name, 'read'] as const),
+  ...['acme-dns', 'acmedns', 'azure', 'azuredns'].map((name) => [name, 'write'] as const),
+]);
+const FILE_VARIABLE = /^SSL_CERT_|_(FILE|KEY_PATH|CERTIFICATES|CREDENTIALS)$/;
+
+/** Undefined for the provider `exec`: its hook is a program of the administrator, which may need anything. */
+export function confinementOf({ challenge, environment }: Order, path: string): Confinement | undefined {
+  if (challenge.type === 'dns' && challenge.provider === 'exec') return undefined;
+  const host = challenge.type === 'dns' ? HOST_FILES.get(challenge.provider) : undefined;
+  // The account may belong to the user of a different provider.
+  if (host !== undefined) return { user: 'root', capabilities: ['dac_override'], network: true, host, writes: [path] };
+  const inherited = Object.entries(process.env).flatMap(([name, value]) => (FILE_VARIABLE.test(name) ? [value] : []));
+  const reads = pathsIn([...inherited, ...Object.values(environment)]);
+  return { user: 'lego', network: true, reads, owns: [path, ...(challenge.type === 'http' ? [challenge.webRoot] : [])] };
 }
 
 /** @param help What `lego --help` and `lego run --help` print. */

@@ -24,12 +24,13 @@ export interface ResticProgram {
  */
 export async function findRestic(sidecar: string): Promise<ResticProgram> {
   const places = [process.env['INCUS_RESTIC'], join(dirname(sidecar), 'restic'), await findProgram('restic')];
+  const confinement = { user: 'root' } as const;
   const rejected: string[] = [];
   for (const path of places) {
     if (path === undefined || !existsSync(path)) continue;
-    const version = /^restic (\d+\.\d+\S*)/.exec((await run([path, 'version'])).stdout)?.[1];
+    const version = /^restic (\d+\.\d+\S*)/.exec((await run([path, 'version'], { confinement })).stdout)?.[1];
     if (version !== undefined && isAtLeast(version, OLDEST)) {
-      const isKnown = new RegExp(`^${STABLE_TREES}\\s+alpha\\b`, 'm').test((await run([path, 'features'])).stdout);
+      const isKnown = new RegExp(`^${STABLE_TREES}\\s+alpha\\b`, 'm').test((await run([path, 'features'], { confinement })).stdout);
       return { path, version, features: isKnown ? STABLE_TREES : '' };
     }
     rejected.push(`${path} is ${version === undefined ? 'not restic' : `version ${version}`}`);

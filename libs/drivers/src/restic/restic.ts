@@ -3,12 +3,14 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { SecretRemover } from '@incus/base/secret-remover.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '../host/files/if-present.js';
+import type { Confinement } from '../host/programs/confinement.js';
 import { start } from '../host/programs/process.js';
-import { complaintOf, Complaints, failedBy, Retries } from './restic-complaints.js';
+import { complaintOf, Complaints, failedBy, ResticFault, Retries } from './restic-complaints.js';
+import { resticConfinement } from './restic-confinement.js';
 import type { ResticProgram } from './restic-program.js';
 
 /** How this server runs restic. */
@@ -42,6 +44,14 @@ export interface RepositoryAccess {
   readonly downloadRate: number;
 }
 
+/** What a run needs besides the repository. */
+export interface Prepared extends Pick<Confinement, 'capabilities' | 'writes' | 'unixSockets'> {
+  /** A command that runs restic. */
+  readonly prefix?: readonly string[];
+  /** Ends what the preparation began. */
+  readonly end?: () => Promise<void>;
+}
+
 export interface ResticRun {
   readonly signal: AbortSignal;
   /** Writes standard input in each attempt. When it fails, restic is stopped. @param ended Aborts when restic has ended. */
@@ -50,8 +60,8 @@ export interface ResticRun {
   readonly output?: (stdout: Readable) => Promise<void>;
   /** Gets each line of standard error. @throws to stop restic */
   readonly onComplaint?: (text: string, isOfFile: boolean) => void;
-  /** Fills the run's directory, which is its working directory. @returns a command that runs restic, and ends what it began */
-  readonly prepare?: (folder: string) => Promise<{ readonly prefix?: readonly string[]; readonly end?: () => Promise<void> }>;
+  /** Fills the run's directory, which is its working directory. */
+  readonly prepare?: (folder: string) => Promise<Prepared>;
   readonly env?: Readonly<Record<string, string>>;
   /** How long it waits for the lock of the repository. Default: 6 hours. */
   readonly lockPatienceMs?: number | undefined;
@@ -124,19 +134,30 @@ export class Restic {
     const folder = await mkdtemp(join(this.host.scratch, 'run-'));
     try {
       const flags = [...(await this.connectionFlags(folder)), ...this.limitFlags(options.limits)];
-      const { prefix = [], end } = (await options.prepare?.(folder)) ?? {};
+      await this.makeDirectories(args);
+      const prepared = (await options.prepare?.(folder)) ?? {};
       try {
-        const [program, ...words] = [...prefix, this.host.program.path];
-        await this.execute([program, ...words, ...flags, ...args], folder, options);
+        await this.execute([...flags, ...args], folder, prepared, options);
       } finally {
-        await end?.();
+        await prepared.end?.();
       }
     } finally {
       await rm(folder, { recursive: true, force: true });
     }
   }
 
-  private async execute(argv: readonly [string, ...string[]], folder: string, options: ResticRun): Promise<void> {
+  /** In its sandbox restic has only the directories that exist. */
+  private async makeDirectories([command]: readonly string[]): Promise<void> {
+    await mkdir(this.host.cache, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
+      if (!['ENOSPC', 'EDQUOT', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    });
+    if (command !== 'init' || this.directory === undefined) return;
+    await mkdir(this.directory, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
+      throw new ResticFault('other', `${this.shown} cannot be created: ${messageOf(error)}`);
+    });
+  }
+
+  private async execute(args: readonly string[], folder: string, prepared: Prepared, options: ResticRun): Promise<void> {
     const { host, access } = this;
     const env = {
       ...host.env,
@@ -145,7 +166,11 @@ export class Restic {
       ...{ RESTIC_CACHE_DIR: host.cache, RESTIC_PROGRESS_FPS: '2', TMPDIR: folder, LC_ALL: 'C.UTF-8' },
       ...options.env,
     };
-    const program = await start(argv, { env, cwd: folder });
+    const confinement = resticConfinement(access, host.env['HOME'] ?? '/root', {
+      ...prepared,
+      writes: [folder, host.cache, ...(prepared.writes ?? [])],
+    });
+    const program = await start([host.program.path, ...args], { env, cwd: folder, prefix: prepared.prefix ?? [], confinement });
     let stopped: { readonly reason: unknown } | undefined;
     let killer: NodeJS.Timeout | undefined;
     const stop = (reason: unknown): void => {
@@ -199,7 +224,7 @@ export class Restic {
     };
     if (!url.startsWith('sftp:')) return authority === '' ? [] : ['--cacert', await file('authority', authority)];
     const settings = [
-      ...['BatchMode yes', 'ConnectTimeout 20', 'ServerAliveInterval 15'],
+      ...['BatchMode yes', 'ConnectTimeout 20', 'ServerAliveInterval 15', 'ControlPath none'],
       ...(sshKey === '' ? [] : [`IdentityFile "${await file('key', sshKey)}"`, 'IdentitiesOnly yes']),
       ...(knownHosts === '' ? [] : [`UserKnownHostsFile "${await file('hosts', knownHosts)}"`, 'StrictHostKeyChecking yes']),
       // The first value of a setting wins.

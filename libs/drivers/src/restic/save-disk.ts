@@ -62,7 +62,7 @@ async function copyFrom(restic: Restic, source: ServedRepository, order: DiskOrd
       signal: AbortSignal.any([order.signal, failed.signal]),
       env: { RESTIC_FROM_PASSWORD: source.password },
       limits: 'upload',
-      prepare: async (folder) => ({ end: await source.listen(folder, (error) => failed.abort(error)) }),
+      prepare: async (folder) => ({ unixSockets: true, end: await source.listen(folder, (error) => failed.abort(error)) }),
       output: eachLine((line) => void (id ??= /^snapshot ([0-9a-f]{8,}) saved/.exec(line)?.[1])),
     });
   } catch (error) {

@@ -1,5 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { READS_TREES, WRITES_TREES } from '../host/programs/confinement.js';
 import type { Restic, ResticRun } from './restic.js';
 
 /** Every snapshot has these two at its top: the description in the format of Incus' backups, and the volume's directory. */
@@ -33,5 +34,9 @@ export const staged =
     // A copy of a volume's mount keeps ZFS and LVM from removing it. A slave follows the host's unmounts only where those are shared.
     const folders = (restic.host.mountFolders ?? []).map((path) => `${path}/`).join('\n');
     const unshare = ['unshare', '--mount', '--propagation', 'slave'];
-    return { prefix: [...unshare, 'sh', '-c', SCRIPT, 'sh', stageOf(restic), join(folder, INDEX_NAME), volume, mode, folders] };
+    return {
+      prefix: [...unshare, 'sh', '-c', SCRIPT, 'sh', stageOf(restic), join(folder, INDEX_NAME), volume, mode, folders],
+      writes: [stageOf(restic)],
+      capabilities: mode === 'ro' ? READS_TREES : WRITES_TREES,
+    };
   };

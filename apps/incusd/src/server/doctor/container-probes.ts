@@ -5,6 +5,7 @@ import { apparmorOutcome, failure, ok, type Outcome, probePrograms, type Probes,
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/disks/idmapped-mounts.js';
 import { readKernelFeatures } from '@incus/drivers/host/kernel/kernel.js';
 import { installAdvice } from '@incus/drivers/host/programs/packages.js';
+import { sandbox } from '@incus/drivers/host/programs/process.js';
 import { findLxcfs, lackOfInterception, lxcVersion } from '@incus/drivers/instance/lxc/lxc-host.js';
 import type { Paths } from '../../config/settings.js';
 import { COUNT_MIN, subordinateRange } from '../../instances/id-maps/id-maps.js';
@@ -26,6 +27,11 @@ export const containerProbes = (paths: Paths): Probes => ({
     return warning("Containers see the host's memory and CPUs in /proc", `${installAdvice('lxcfs')}, and start its service`);
   },
   apparmor: async () => apparmorOutcome('Containers', await lackOfApparmor()),
+  sandbox: async () => {
+    const lack = await sandbox.lack();
+    if (lack === undefined) return ok('tar, skopeo, restic, lego and the S3 server run confined');
+    return warning(`tar, skopeo, restic, lego and the S3 server are not confined: ${lack.reason}`, lack.advice);
+  },
   'oci-tools': () => probePrograms(['skopeo', 'umoci'], 'OCI (Docker) images'),
   interception: probeInterception,
   'image-tools': () => probePrograms(['tar', 'gzip', 'xz', 'zstd', 'unsquashfs'], 'Images and backups', failure),

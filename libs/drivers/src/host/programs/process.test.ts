@@ -172,9 +172,9 @@ describe.each(ways)('programs, $way', ({ brokered }) => {
   test("one that reads a stranger's file has it, and no rights", async () => {
     const file = join(dir, 'strange');
     writeFileSync(file, 'what is in it\n', { mode: 0o600 });
-    const child = await startReader(['sh', '-c', 'cat; id -u; id -G; cat /etc/shadow 2>&1 | grep -c denied'], file);
+    const child = await startReader(['sh', '-c', 'cat; id -u; id -G; cat /etc/shadow 2>&1 | grep -c "denied\\|No such"'], file);
     const isRoot = process.getuid?.() === 0;
-    expect(await text(child.stdout)).toMatch(isRoot ? /^what is in it\n65534\n65534\n1\n$/ : /^what is in it\n/);
+    expect(await text(child.stdout)).toMatch(isRoot ? /^what is in it\n655(20|34)\n65534\n1\n$/ : /^what is in it\n/);
     child.stderr.resume();
     expect(await child.exited).toBe(0);
     await expect(startReader(['cat'], join(dir, 'missing'))).rejects.toThrow('ENOENT');

@@ -7,10 +7,12 @@ import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
+import { type Confinement, NOBODY } from './confinement.js';
 import { GroupGuard } from './group-guard.js';
 import { notStarted } from './missing-program.js';
 import { type BrokerOrder, ProcessBroker, type StreamNumber } from './process-broker.js';
 import { killGroup, watchProgress } from './process-group.js';
+import { Sandbox } from './sandbox.js';
 
 /** What a finished command left. `exitCode` is 128+N when signal N ended it, as shells report it. */
 export interface ProcessResult {
@@ -32,10 +34,14 @@ export interface ProcessOptions {
   readonly signal?: AbortSignal;
   /** Keep at most this much of each stream, in bytes. The rest is read and dropped. Default 1 MiB. */
   readonly outputBytesMax?: number;
+  /** For a program that handles data from outside. `tools/source-rules.test.ts` lists those that need one. */
+  readonly confinement?: Confinement | undefined;
+  /** A command that prepares something outside of the confinement, and then executes its arguments. */
+  readonly prefix?: readonly string[];
 }
 
 /** For a program with streams. Without `stallMs`, it has {@link TRANSFER}. */
-export type StreamOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'stallMs'>;
+export type StreamOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'stallMs' | 'confinement' | 'prefix'>;
 
 /** The deadline of transfers. The other side may read a whole disk before it sends anything. */
 export const TRANSFER = { stallMs: 6 * 3600_000 } as const;
@@ -49,9 +55,9 @@ const BROKER_PAUSE_MS = 1_000;
 let broker: ProcessBroker | undefined;
 let brokerWanted = false;
 const guard = new GroupGuard();
+export const sandbox = new Sandbox(run);
 
-/** User and group without any rights, on every Linux. */
-export const NOBODY = 65_534;
+export { NOBODY };
 
 /**
  * From now on programs are started by a small process of their own instead of by forking this one, which stops it for
@@ -88,9 +94,14 @@ interface Launched {
   readonly kill: (signal: number) => void;
 }
 
-type LaunchOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'mustFinish'> & Pick<BrokerOrder, 'inputPath' | 'asNobody'>;
+type LaunchOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'mustFinish' | 'confinement' | 'prefix'> &
+  Pick<BrokerOrder, 'inputPath' | 'asNobody'>;
 
-async function launch(argv: readonly [string, ...string[]], options: LaunchOptions, streams: readonly StreamNumber[]): Promise<Launched> {
+async function launch(command: readonly [string, ...string[]], given: LaunchOptions, streams: readonly StreamNumber[]): Promise<Launched> {
+  const confined = given.confinement === undefined ? undefined : await sandbox.command(command, given.confinement);
+  const argv = [...(given.prefix ?? []), ...(confined ?? command)] as [string, ...string[]];
+  // The sandbox changes the user itself, and needs root for that.
+  const options = confined === undefined ? given : { ...given, asNobody: false };
   const env = options.env ?? process.env;
   if (!broker?.usable) return fork(argv, { ...options, env, cwd: options.cwd }, streams);
   const started = await broker.start({ ...options, argv, env, cwd: options.cwd, streams });
@@ -257,16 +268,17 @@ export async function start(argv: readonly [string, ...string[]], options: Strea
 }
 
 /**
- * A program that reads a file made by strangers, its standard input. Run by root it has no rights of its own: a hole in it
+ * A program that reads a file made by strangers, its standard input. It has no rights, files or network: a hole in it
  * gives away nothing but what it writes. What it writes is to be iterated over.
  */
 export async function startReader(
   argv: readonly [string, ...string[]],
   inputPath: string,
-  options: Pick<ProcessOptions, 'cwd'> = {},
+  { owns = [], ...options }: Pick<ProcessOptions, 'cwd' | 'prefix'> & Pick<Confinement, 'owns'> = {},
 ): Promise<Omit<RunningProcess, 'stdin'>> {
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' };
-  const child = await launch(argv, { ...options, env, inputPath, asNobody: process.getuid?.() === 0 }, [1, 2]);
+  const confinement = { user: 'reader', owns } as const;
+  const child = await launch(argv, { ...options, env, inputPath, confinement, asNobody: process.getuid?.() === 0 }, [1, 2]);
   // Node drops what nobody has read yet when a program it forked ends; for a listener of this kind it is kept.
   child.stream(1).on('readable', () => undefined);
   return running(child, argv, {});
@@ -308,7 +320,7 @@ export interface ControlledProcess extends RunningProcess {
  */
 export async function startControlled(
   argv: readonly [string, ...string[]],
-  { env = {}, ...options }: Omit<StreamOptions, 'cwd'> = {},
+  { env = {}, ...options }: Pick<StreamOptions, 'env' | 'stallMs'> = {},
 ): Promise<ControlledProcess> {
   const child = await launch(argv, { env }, [0, 1, 2, 3]);
   const control = child.stream(3);

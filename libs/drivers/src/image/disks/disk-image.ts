@@ -57,7 +57,7 @@ export async function readDiskHead(source: CheckedDisk, scratch: string, signal?
   return head;
 }
 
-/** The target belongs to the user `nobody` for as long as `qemu-img` writes it. */
+/** The target belongs to an unprivileged user for as long as `qemu-img` writes it. */
 async function convert(
   source: CheckedDisk,
   args: readonly string[],
@@ -66,7 +66,12 @@ async function convert(
 ): Promise<void> {
   const cwd = dirname(target);
   const run = (): Promise<void> =>
-    qemuImg(['convert', '-p', ...args, `./${basename(target)}`], source.file, unreadable, { ...options, diskBytes: source.bytes, cwd });
+    qemuImg(['convert', '-p', ...args, `./${basename(target)}`], source.file, unreadable, {
+      ...options,
+      diskBytes: source.bytes,
+      cwd,
+      target,
+    });
   if (process.getuid?.() !== 0) return run();
   const [{ uid, gid }, { mode }] = [await lstat(target), await lstat(cwd)];
   await chown(target, NOBODY, NOBODY);
@@ -92,5 +97,6 @@ export async function packDisk(
 ): Promise<void> {
   const args = ['convert', '-p', ...(options.isCompressed ? ['-c'] : []), '-f', 'raw', '-O', 'qcow2', '--', disk, target];
   const failure = (said: string): Fault => new Fault('internal', `Failed to pack the disk: ${said}`);
-  await qemuImg(args, undefined, failure, { ...options, diskBytes: await bytesOfDisk(disk) });
+  await writeFile(target, '', { flag: 'a', mode: 0o644 });
+  await qemuImg(args, undefined, failure, { ...options, disk, target, diskBytes: await bytesOfDisk(disk) });
 }

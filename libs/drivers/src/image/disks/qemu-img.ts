@@ -30,6 +30,10 @@ export interface QemuImgOptions extends ConversionOptions {
   /** Most bytes of a file that it writes. */
   readonly fileBytesMax?: number | undefined;
   readonly cwd?: string;
+  /** The file or device that it writes. It exists. */
+  readonly target?: string;
+  /** Without an input: the raw disk that it reads. */
+  readonly disk?: string;
   /** Gets each line of the output, and may throw. */
   readonly onLine?: (line: string) => void;
 }
@@ -71,12 +75,19 @@ export async function qemuImg(
   failure: (said: string) => Fault,
   options: QemuImgOptions = {},
 ): Promise<void> {
-  const { cwd, fileBytesMax, signal } = options;
+  const { cwd = '/', target, disk, fileBytesMax, signal } = options;
   signal?.throwIfAborted();
   const limits = ['--core=0', `--data=${MEMORY_BYTES_MAX}`, ...(fileBytesMax === undefined ? [] : [`--fsize=${fileBytesMax}`])];
-  const argv = ['prlimit', ...limits, 'qemu-img', ...args] as const;
+  const [prefix, argv] = [
+    ['prlimit', ...limits],
+    ['qemu-img', ...args],
+  ] as const;
+  const [reads, writes] = [disk === undefined ? [] : [disk], target === undefined ? [] : [target]];
   if (input !== undefined) await letNobodyRead(input);
-  const program = input === undefined ? await start(argv) : await startReader(argv, input, cwd === undefined ? {} : { cwd });
+  const program =
+    input === undefined
+      ? await start(argv, { prefix, confinement: { user: 'root', capabilities: ['dac_read_search'], reads, writes } })
+      : await startReader(argv, input, { prefix, cwd, owns: writes });
   const { status, said } = await follow(program, options);
   if (status === 0) return;
   if (status === NOT_FOUND || status === NOT_EXECUTABLE) throw notStarted(['qemu-img'], Object.assign(new Error(said), { code: 'ENOENT' }));

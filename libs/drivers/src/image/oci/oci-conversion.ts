@@ -2,7 +2,8 @@ import { mkdir, mkdtemp, open, readFile, rm, utimes, writeFile } from 'node:fs/p
 import { join, posix } from 'node:path';
 import { type OciReference, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { invalid } from '@incus/base/fault.js';
-import { run, runOk, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
+import { WRITES_TREES } from '../../host/programs/confinement.js';
+import { run, runOk, sandbox, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
 import { RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { packSplitImage } from '../packing/image-pack.js';
 import type { ReceivedImage } from '../packing/image-upload.js';
@@ -84,9 +85,11 @@ async function unpack({ sidecarPath, room, signal }: PullRequest, work: string, 
   );
   room.take(unpackedBytes);
   const rootfs = join(volume, 'rootfs');
+  const confinement = { user: 'root', capabilities: WRITES_TREES, trees: [work] } as const;
+  const prefix = (await sandbox.lack()) === undefined ? [] : [sidecarPath, 'enclose', work];
   const umoci = async (deadline: ProcessOptions, command: string, ...words: readonly string[]): Promise<void> => {
-    const argv = [sidecarPath, 'enclose', work, 'umoci', 'raw', command, `--image=${layout}:${LAYOUT_TAG}`, ...words] as const;
-    const { exitCode, stderr } = await run(argv, { ...deadline, signal, env: { PATH: process.env['PATH'] ?? '' } });
+    const argv = ['umoci', 'raw', command, `--image=${layout}:${LAYOUT_TAG}`, ...words] as const;
+    const { exitCode, stderr } = await run(argv, { ...deadline, signal, prefix, confinement, env: { PATH: process.env['PATH'] ?? '' } });
     if (exitCode !== 0)
       throw invalid(`Failed to unpack the image: ${toolComplaint(stderr).replaceAll(work, '') || `exit status ${exitCode}`}`);
   };

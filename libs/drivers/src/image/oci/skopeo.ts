@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { authFileOf, type OciReference, type Registry, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { type Confinement, pathsIn } from '../../host/programs/confinement.js';
 import { run, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
 import { digestOf } from './oci-manifest.js';
 
@@ -69,10 +70,11 @@ export class Skopeo {
     const options = ['--quiet', '--remove-signatures', '--retry-times=2', '--dest-compress-format=gzip'];
     try {
       const target = `oci:${layout}:${LAYOUT_TAG}`;
+      await mkdir(layout, { recursive: true });
       await this.call(
         image,
         (source, flags) => ['copy', ...options, ...flags('src-'), source, target],
-        TRANSFER,
+        { ...TRANSFER, owns: [layout] },
         AbortSignal.any([signal, guard.signal]),
       );
     } catch (error) {
@@ -85,7 +87,7 @@ export class Skopeo {
   private async call(
     image: OciReference,
     words: (source: string, flags: (side: string) => string[]) => string[],
-    deadline: ProcessOptions,
+    { owns = [], ...deadline }: ProcessOptions & Pick<Confinement, 'owns'>,
     signal: AbortSignal,
   ): Promise<string> {
     const { registry, certificate, scratch } = this.access;
@@ -101,7 +103,10 @@ export class Skopeo {
         `--${side}cert-dir=${certificates}`,
       ];
       const argv = words(`docker://${image.repository}${image.version}`, flags);
-      const options = { env: this.environment(folder), ...deadline, signal, outputBytesMax: DOCUMENT_BYTES_MAX };
+      const env = this.environment(folder);
+      const reads = ['/etc/containers', ...pathsIn([env['SSL_CERT_FILE'], env['SSL_CERT_DIR']])];
+      const confinement = { user: 'skopeo', network: true, reads, owns: [folder, ...owns] } as const;
+      const options = { env, confinement, ...deadline, signal, outputBytesMax: DOCUMENT_BYTES_MAX };
       const { exitCode, stdout, stderr } = await run(['skopeo', '--insecure-policy', `--tmpdir=${folder}`, ...argv], options);
       if (exitCode !== 0) throw this.failure(stderr, exitCode);
       return stdout;

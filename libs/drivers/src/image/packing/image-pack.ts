@@ -7,6 +7,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { formatYaml } from '@incus/base/yaml-text.js';
+import { type Confinement, READS_TREES } from '../../host/programs/confinement.js';
 import { type RunningProcess, start } from '../../host/programs/process.js';
 import { diskBytesIn, holdsDisk, requireDisk } from '../../disk/disk-file.js';
 import { PACKED_DISK, RUNTIME_CONFIG } from '../archive/archive-policy.js';
@@ -190,8 +191,8 @@ interface Stage {
   readonly tolerated?: number;
 }
 
-async function startStage(argv: readonly [string, ...string[]]): Promise<Stage> {
-  const program = await start(argv, { env: { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' } });
+async function startStage(argv: readonly [string, ...string[]], confinement: Confinement): Promise<Stage> {
+  const program = await start(argv, { confinement, env: { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' } });
   let said = '';
   program.stderr.on('data', (chunk: Buffer) => {
     if (said.length < SAID_BYTES_MAX) said += chunk.toString('utf8');
@@ -211,7 +212,15 @@ function startTar(sources: readonly string[], headerFolder: string): Promise<Sta
     '--xattrs',
     '--xattrs-include=*',
   ];
-  return startStage(['tar', '--create', '--file=-', ...format, '--warning=no-file-ignored', ...sources]);
+  const reads = sources.map((word) => word.replace(/^--directory=/, '')).filter((word) => word.startsWith('/'));
+  const confinement = { user: 'root', capabilities: READS_TREES, reads } as const;
+  return startStage(['tar', '--create', '--file=-', ...format, '--warning=no-file-ignored', ...sources], confinement);
+}
+
+async function startSquashfs(target: string): Promise<Stage> {
+  await writeFile(target, '', { flag: 'a', mode: 0o644 });
+  const confinement = { user: 'root', writes: [target] } as const;
+  return startStage(['tar2sqfs', '--no-skip', '--force', '--compressor', 'xz', target], confinement);
 }
 
 /** Where the packed bytes go, and what is known when they are there. */
@@ -242,9 +251,9 @@ async function through<T>(tar: Stage, compression: Compression, request: Omit<Pa
       await finish([packed], stages, stop);
       return await packed;
     }
-    const packer = await startStage(
-      compression.kind === 'program' ? compression.argv : ['tar2sqfs', '--no-skip', '--force', '--compressor', 'xz', request.target],
-    );
+    const packer = await (compression.kind === 'program'
+      ? startStage(compression.argv, { user: 'reader' })
+      : startSquashfs(request.target));
     stages.push(packer);
     const feeding = pipeline(volume, packer.program.stdin);
     if (compression.kind === 'program') {

@@ -1,6 +1,7 @@
 import { chmod, lstat, mkdir, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
+import { WRITES_TREES } from '../../host/programs/confinement.js';
 import { start, type RunningProcess } from '../../host/programs/process.js';
 import { fileDisk, type VolumeDisk } from '../../disk/disk-file.js';
 import { ArchivePolicy, type ArchiveArea, PACKED_DISK, type UnpackLimits } from '../archive/archive-policy.js';
@@ -157,9 +158,11 @@ function startTar(directory: string, isStream: boolean): Promise<RunningProcess>
   const asRoot = process.getuid?.() === 0;
   const owner = asRoot ? ['--same-owner', '--numeric-owner'] : ['--no-same-owner'];
   const argv = ['tar', '--extract', '--file=-', `--directory=${directory}`, '--preserve-permissions', ...owner] as const;
-  if (isStream) return start([...argv, '--to-stdout']);
+  const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' };
+  if (isStream) return start(['tar', '--extract', '--file=-', '--to-stdout'], { env, confinement: { user: 'reader' } });
   return start([...argv, '--xattrs', '--xattrs-include=*', '--warning=no-timestamp', '--warning=no-xattr-write'] as [string, ...string[]], {
-    env: { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' },
+    env,
+    confinement: { user: 'root', capabilities: WRITES_TREES, writes: [directory] },
   });
 }
 

@@ -33,7 +33,9 @@ export class SharedFiles extends LvmTrees {
     await lvm('lvcreate', '--name', name, ...options, groupOf(this.pool));
     try {
       const device = deviceOf(this.pool, parcel);
-      const { exitCode, stderr } = await run(['tar', '--create', '--numeric-owner', '--file', device, '--directory', path, '.']);
+      const { exitCode, stderr } = await run(['tar', '--create', '--numeric-owner', '--file', device, '--directory', path, '.'], {
+        confinement: { user: 'root', capabilities: ['dac_read_search'], reads: [path], writes: [device] },
+      });
       // 1: a file changed, which is the NVRAM. QEMU sends that with the memory.
       if (exitCode > 1) throw new Fault('internal', `Failed to copy the files of the VM: ${stderr.trim()}`);
       await runOk(['sync', '--', device]);
@@ -51,7 +53,10 @@ export class SharedFiles extends LvmTrees {
     try {
       makePlace(path);
       await writeFile(join(path, COPY_MARK), '');
-      await runOk(['tar', '--extract', '--numeric-owner', '--file', deviceOf(this.pool, parcel), '--directory', path]);
+      const device = deviceOf(this.pool, parcel);
+      await runOk(['tar', '--extract', '--numeric-owner', '--file', device, '--directory', path], {
+        confinement: { user: 'root', capabilities: ['chown', 'dac_override', 'fowner', 'fsetid'], reads: [device], writes: [path] },
+      });
     } finally {
       await this.removeParcel(parcel);
     }

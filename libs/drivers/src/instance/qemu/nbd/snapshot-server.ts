@@ -216,7 +216,9 @@ async function addExports(monitor: QmpClient, exports: readonly NodeExport[], ha
 
 /** The file has no name afterwards: its space is freed with its node, or with QEMU. */
 async function addOverlay(monitor: QmpClient, path: string, disk: BlockNode, id: string): Promise<void> {
-  await runOk(['qemu-img', 'create', '-q', '-f', 'qcow2', '--', path, `${disk.image['virtual-size']}`]);
+  await writeFile(path, '', { mode: 0o600 });
+  const confinement = { user: 'root', writes: [path] } as const;
+  await runOk(['qemu-img', 'create', '-q', '-f', 'qcow2', '--', path, `${disk.image['virtual-size']}`], { confinement });
   const file = await open(path, 'r+');
   try {
     await rm(path);
