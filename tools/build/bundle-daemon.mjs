@@ -126,6 +126,8 @@ const ENTRIES = {
   [`${dist}/identity/browser/webauthn.js`]: `${dist}/incusd-webauthn.cjs`,
   // Loaded for the first e-mail.
   [`${dist}/notifications/channels/smtp.js`]: `${dist}/incusd-smtp.cjs`,
+  // The process that serves buckets.
+  [`${dist}/buckets/s3/main.js`]: `${dist}/incusd-s3.cjs`,
   // Beside the daemon, whose threads and native add-ons it uses.
   'apps/lxd-to-incus/dist/main.js': `${dist}/lxd-to-incus.cjs`,
 };

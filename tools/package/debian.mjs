@@ -158,6 +158,7 @@ const PACKAGES = {
         'incusd-etcd.cjs',
         'incusd-webauthn.cjs',
         'incusd-smtp.cjs',
+        'incusd-s3.cjs',
         'lxd-to-incus.cjs',
       ])
         stage.add(`apps/incusd/dist/${name}`, `${HOME}/apps/incusd/dist/${name}`);

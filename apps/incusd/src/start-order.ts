@@ -210,7 +210,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     // Early, because a backup repository may be in a bucket of this server.
     {
       start: () => s3.listenOn(server.config()[BUCKETS_ADDRESS] ?? '').catch(logFailure('could not start the S3 listener')),
-      stop: () => s3.listenOn(''),
+      stop: () => s3.stop(),
     },
     nest.get(ResticRunner),
     nest.get(ImageSweeper),

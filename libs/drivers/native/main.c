@@ -16,6 +16,7 @@ static const struct {
 	const char *name;
 	int (*run)(int argc, char **argv);
 } commands[] = {
+	{ "activate", command_activate },
 	{ "agent", command_agent },
 	{ "bpffs", command_bpffs },
 	{ "broker", command_broker },
@@ -33,6 +34,7 @@ static const struct {
 	{ "idmap", command_idmap },
 	{ "init", command_init },
 	{ "intercept", command_intercept },
+	{ "lend", command_lend },
 	{ "monitor", command_monitor },
 	{ "mount", command_mount },
 	{ "nodes", command_nodes },

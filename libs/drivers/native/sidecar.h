@@ -16,6 +16,7 @@
 #include <sys/un.h>
 
 /* Subcommands. Each returns the exit status of the process. */
+int command_activate(int argc, char **argv);
 int command_agent(int argc, char **argv);
 int command_bpffs(int argc, char **argv);
 int command_broker(int argc, char **argv);
@@ -31,6 +32,7 @@ int command_hook(int argc, char **argv);
 int command_idmap(int argc, char **argv);
 int command_init(int argc, char **argv);
 int command_intercept(int argc, char **argv);
+int command_lend(int argc, char **argv);
 int command_monitor(int argc, char **argv);
 int command_mount(int argc, char **argv);
 int command_nodes(int argc, char **argv);

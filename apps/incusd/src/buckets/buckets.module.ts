@@ -14,7 +14,7 @@ import { LocalBucketStorage } from './core/local-bucket-storage.js';
 import { LocalBuckets } from './core/local-buckets.js';
 import { OpenBuckets } from './core/open-buckets.js';
 import { S3Listener } from './s3/s3-listener.js';
-import { S3Requests } from './s3/s3-requests.js';
+import { LocalSetup } from './s3/local-setup.js';
 import { StorageBucketsController } from './storage-buckets.controller.js';
 import { StorageBucketsService } from './storage-buckets.service.js';
 import { BucketLocks } from './core/bucket-locks.js';
@@ -30,7 +30,7 @@ import { BucketLocks } from './core/bucket-locks.js';
     GatewayBucketStorage,
     BucketStorages,
     BucketCreation,
-    S3Requests,
+    LocalSetup,
     S3Listener,
     StorageBucketsService,
     BucketKeysService,

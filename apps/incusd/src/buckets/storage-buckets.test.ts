@@ -6,14 +6,16 @@ import { Agent, request as httpsRequest } from 'node:https';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { StorageBucketFull, StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
-import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { type Answer, DaemonSlice, freePort } from '../../../../test/fixtures/daemon-slice.js';
 import { archive } from '../../../../test/fixtures/images/hand-made-tar.js';
 import { S3Client } from '../../../../test/fixtures/s3-client.js';
+import { testIf } from '../../../../test/fixtures/skip.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { Log } from '../log.js';
-import { OpenBuckets, type Purpose } from './core/open-buckets.js';
-import { hostOf } from './s3/s3-listener.js';
+import { BucketUses, type Purpose } from './core/bucket-uses.js';
+import type { ObjectStore } from './objects/object-store.js';
+import { S3Listener } from './s3/s3-listener.js';
+import { hostOf } from './s3/s3-server.js';
 
 const BUCKETS = '/1.0/storage-pools/pool/buckets';
 let slice: DaemonSlice;
@@ -282,17 +284,16 @@ describe('the S3 listener', () => {
   });
 
   test('keeps room for writes and exports while every read is taken', async () => {
-    await create('busy');
-    const bucket = slice.store.readNow((view) => listBuckets(view, { name: 'busy' }))[0]!;
+    const [uses, bucket] = [new BucketUses(), { id: 'busy', open: async () => ({}) as ObjectStore }];
     const gate = new EventEmitter();
     const opened = once(gate, 'open');
     const hold = (purpose: Purpose): Promise<void> =>
-      slice.get(OpenBuckets).use(bucket, purpose, new AbortController().signal, async () => void (await opened));
+      uses.use(bucket, purpose, new AbortController().signal, async () => void (await opened));
     const held = Array.from({ length: 96 }, () => hold('read'));
     await expect(hold('read')).rejects.toThrow('96 reads');
     held.push(...Array.from({ length: 32 }, () => hold('write')));
     await expect(hold('write')).rejects.toThrow('128 requests');
-    held.push(hold('export'));
+    held.push(hold('daemon'));
     gate.emit('open');
     await Promise.all(held);
     await hold('read');
@@ -333,6 +334,36 @@ describe('the S3 listener', () => {
       [{ err: expect.objectContaining({ message: expect.stringContaining('truncated') }) }, expect.anything()],
     ]);
     logged.mockRestore();
+  });
+
+  testIf(process.getuid?.() === 0, 'needs root')('runs without privileges, and sees only the buckets that it serves', async () => {
+    const s3 = await create('confined');
+    await s3.ask('PUT', '/confined/k', 'text');
+    const proc = `/proc/${slice.get(S3Listener).pid}`;
+    expect(readFileSync(`${proc}/status`, 'utf8')).toMatch(/Uid:\t65523\t65523\t[^]*CapPrm:\t0+\n[^]*Seccomp:\t2/);
+    expect(existsSync(`${proc}/root${slice.dir}/server.key`)).toBe(false);
+    expect(readFileSync(`${proc}/mountinfo`, 'utf8')).toContain('default_confined');
+    // As an earlier release writes it, after a rollback.
+    mkdirSync(join(volumeOf('confined'), 'data/old'), { mode: 0o700 });
+    writeFileSync(join(volumeOf('confined'), 'data/old/k'), 'of root', { mode: 0o600 });
+    expect((await s3.ask('GET', '/confined/old/k')).code).toBe('ServiceUnavailable');
+    expect(String((await s3.ask('GET', '/confined/old/k')).body)).toBe('of root');
+    await slice.ok('DELETE', `${BUCKETS}/confined`);
+    expect(readFileSync(`${proc}/mountinfo`, 'utf8')).not.toContain('default_confined');
+  });
+
+  test('comes back after a kill with its keys and sizes, and ends with its address', async () => {
+    const [s3, listener] = [await create('killed', { size: '1MiB' }), slice.get(S3Listener)];
+    await s3.ask('PUT', '/killed/k', Buffer.alloc(600_000));
+    const first = listener.pid!;
+    process.kill(first, 'SIGKILL');
+    await until(() => ![first, undefined].includes(listener.pid), 20_000, 'a new process');
+    expect((await s3.ask('PUT', '/killed/more', Buffer.alloc(600_000))).code).toBe('QuotaExceeded');
+    const second = listener.pid!;
+    await slice.ok('PATCH', '/1.0', { config: { 'core.storage_buckets_address': '' } });
+    expect(existsSync(`/proc/${second}`)).toBe(false);
+    await slice.ok('PATCH', '/1.0', { config: { 'core.storage_buckets_address': `127.0.0.1:${port}` } });
+    expect((await s3.ask('GET', '/killed/k')).body.length).toBe(600_000);
   });
 
   test('ends a stalled upload when its bucket is deleted', async () => {

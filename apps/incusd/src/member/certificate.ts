@@ -19,6 +19,7 @@ export const MemberIdentity = port('MemberIdentity');
 /** A certificate that can be replaced while the daemon runs: by the operator, or when this server enters a cluster. */
 export class ShownCertificate implements ServerCertificate {
   private others: readonly string[] = [];
+  private readonly watchers = new Set<() => void>();
 
   constructor(private current: ServerCertificate) {}
 
@@ -45,6 +46,13 @@ export class ShownCertificate implements ServerCertificate {
 
   replace(current: ServerCertificate): void {
     this.current = current;
+    for (const changed of this.watchers) changed();
+  }
+
+  /** @returns What ends the calls. */
+  watch(changed: () => void): () => void {
+    this.watchers.add(changed);
+    return () => void this.watchers.delete(changed);
   }
 }
 

@@ -48,13 +48,15 @@ export class LocalBucketStorage implements BucketStorage {
     await this.local.requireFree(bucket);
     const apply = (undo: Undo): Promise<void> => this.local.create(bucket, objects, undo, signal);
     await this.changes.run([{ records: [{ kind: 'bucket-creation', bucket }], apply }], () => insertRows(keys));
+    await this.local.settle();
   }
 
-  update(bucket: BucketRecord, config: ConfigMap, commit: Commit): Promise<void> {
-    return Undo.run(async (undo) => {
+  async update(bucket: BucketRecord, config: ConfigMap, commit: Commit): Promise<void> {
+    await Undo.run(async (undo) => {
       await this.local.update(bucket, config, undo);
       await commit();
     });
+    await this.local.settle();
   }
 
   async remove(bucket: BucketRecord, commit: Commit): Promise<void> {
@@ -63,9 +65,9 @@ export class LocalBucketStorage implements BucketStorage {
     await this.changes.run([{ removes: [{ kind: 'bucket-creation', bucket }] }], () => commit());
   }
 
-  /** The S3 listener reads the keys for each request, so a change is in effect when it is committed. */
-  changeKey(_bucket: BucketRecord, _change: KeyChange, commit: Commit): Promise<void> {
-    return commit();
+  async changeKey(_bucket: BucketRecord, _change: KeyChange, commit: Commit): Promise<void> {
+    await commit();
+    await this.local.settle();
   }
 
   read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {

@@ -26,7 +26,7 @@ const SYNC_MS_MAX = 3600_000;
 const MIB = 1024 ** 2;
 
 /**
- * The daemon enforces `size` itself. The volume also holds a second copy of an object that is being joined or replaced, and the file
+ * The S3 server enforces `size` itself. The volume also holds a second copy of an object that is being joined or replaced, and the file
  * system's own data.
  */
 export function volumeOfBucket(bucket: BucketSpec): VolumeSpec {
@@ -55,7 +55,7 @@ export class LocalBuckets {
     // The rows of a former bucket of this name may have gone with the membership in a cluster.
     await this.open.whileClosed(bucket, () =>
       driver.volumes.create(spec, volumeOfBucket(bucket), signal, async (directory) => {
-        const store = await ObjectStore.open(directory, signal, false);
+        const store = await ObjectStore.open(directory, signal, 'bulk');
         await mkdir(store.data, { mode: 0o700 });
         await writeFormatFile(directory, { bucket: STORED_FORMATS.bucket });
         if (objects === undefined) return;
@@ -85,13 +85,18 @@ export class LocalBuckets {
     undo.add('restore the size of the volume', () => driver.volumes.setSize(spec, before));
   }
 
+  /** Resolves when the S3 server obeys the rows. */
+  settle(): Promise<void> {
+    return this.open.settle();
+  }
+
   remove(bucket: BucketName): Promise<void> {
     const { driver, spec } = this.mounts.usable(bucket.pool);
     return this.open.whileClosed(bucket, () => driver.volumes.delete(spec, bucketRef(bucket)));
   }
 
   read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {
-    return this.open.use(bucket, 'export', signal, async (store, ending) => {
+    return this.open.read(bucket, signal, async (store, ending) => {
       const objects = objectsOf(store, ending);
       try {
         await work(objects, ending);
@@ -113,7 +118,7 @@ function importable(key: string, meta: ObjectMeta): Attributes {
 }
 
 async function* objectsOf(store: ObjectStore, signal: AbortSignal): AsyncGenerator<CarriedObject> {
-  for await (const bytes of walkKeys(store.data, { prefix: '', after: '', isShallow: false, signal })) {
+  for await (const bytes of walkKeys(store.data, { prefix: '', after: '', isShallow: false, isUncached: true, signal })) {
     const key = textOf(bytes);
     if (bytesOf(key) !== bytes) throw invalid(`The key ${quote(key)} is not valid UTF-8. Rename its file in the storage pool`);
     const object = await store.read(key);

@@ -16,6 +16,8 @@ export interface Walk {
   after: string;
   /** Returns `DIRECTORY/` in place of the keys below it. */
   readonly isShallow: boolean;
+  /** For a process that does not make the changes, and so does not learn of them. */
+  readonly isUncached?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -30,7 +32,7 @@ async function* walkBelow(data: string, start: string, walk: Walk): AsyncGenerat
   const directory = join(data, textOf(start.slice(0, -1)));
   const resumed = walk.after.startsWith(start) ? walk.after.slice(start.length).replace(/\/.*/s, '/') : '';
   const wanted = walk.prefix.slice(start.length);
-  for await (const name of sortedNames(directory, resumed > wanted ? resumed : wanted)) {
+  for await (const name of sortedNames(directory, resumed > wanted ? resumed : wanted, undefined, walk.isUncached)) {
     walk.signal.throwIfAborted();
     const key = `${start}${name}`;
     if (!key.startsWith(walk.prefix) || walk.after >= `${start}${AFTER_ALL}`) return;

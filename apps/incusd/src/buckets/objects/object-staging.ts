@@ -5,7 +5,7 @@ import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type Algorithm, type Digest, digestOf, type ObjectChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
-import { MetaSchema, parseStored } from './object-meta.js';
+import { MetaSchema, type ObjectMeta, parseStored } from './object-meta.js';
 import { fileOf, META } from './object-names.js';
 import { isReal, PIECE_BYTES, readSmall, syncFile } from './plain-files.js';
 
@@ -67,6 +67,18 @@ export class ObjectStaging {
       else await rm(staged, { recursive: true });
     }
     await rm(this.directory, { recursive: true, force: true });
+  }
+
+  /** The metadata of an object whose content has its name already, while the metadata has not. */
+  async pendingMeta(key: string): Promise<ObjectMeta | undefined> {
+    const names = (await ifPresent(lstat(this.directory)))?.isDirectory() === true ? await ifPresent(readdir(this.directory)) : [];
+    for (const name of (names ?? []).filter((one) => one.endsWith(META))) {
+      const staged = join(this.directory, name);
+      if ((await ifPresent(lstat(staged.slice(0, -META.length)))) !== undefined) continue;
+      const meta = parseStored(MetaSchema, (await readSmall(staged)) ?? '');
+      if (meta?.key === key) return meta;
+    }
+    return undefined;
   }
 
   /** Runs `work` with an unused path, and removes what it leaves there. */

@@ -175,6 +175,26 @@ test('a completion can be repeated with the same parts, until the object is repl
   await expect(uploads.complete(upload, [{ number: 1, etag }], undefined, signal)).rejects.toThrow('does not exist');
 });
 
+test('a reader beside the writer gets content and metadata of the same write', async () => {
+  const reader = await ObjectStore.open(volume, signal, 'reader');
+  await store.write('k', contentOf('first'));
+  const writer = { isDone: false };
+  const writes = (async () => {
+    for (let count = 0; count < 100; count++) await store.write('k', contentOf(String(count).padStart(5)));
+  })().finally(() => (writer.isDone = true));
+  while (!writer.isDone) {
+    const object = (await reader.read('k'))!;
+    expect(Buffer.concat(await Readable.from(object.content(signal)).toArray())).toHaveLength(5);
+    await object.close();
+  }
+  await writes;
+  // Between the two renames of a write, or after a crash there.
+  writeFileSync(join(volume, 'data/k'), 'new');
+  writeFileSync(join(volume, '.staging/x.meta'), NEW_META);
+  expect((await reader.describe('k'))?.etag).toBe('new');
+  expect(readdirSync(join(volume, '.staging'))).toEqual(['x.meta']);
+});
+
 const NEW_META = '{"etag":"new","size":3,"last_modified":"2026-01-02T03:04:05Z","key":"k"}';
 
 test.each([

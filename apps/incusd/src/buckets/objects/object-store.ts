@@ -37,6 +37,12 @@ export interface WriteOptions {
   readonly isPrepaid?: boolean;
 }
 
+/**
+ * `writer`: only one may be open for a volume. `bulk`: the same, and the caller syncs the file system at the end.
+ * `reader`: changes nothing, and may be open beside the writer of a different process.
+ */
+export type StoreMode = 'writer' | 'bulk' | 'reader';
+
 const CHANGES = 'changes';
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 
@@ -55,20 +61,20 @@ export class ObjectStore {
   private counting: Promise<void> | undefined;
 
   private constructor(
-    volume: string,
+    readonly volume: string,
     private readonly closing: AbortSignal,
-    private readonly isDurable: boolean,
+    private readonly mode: StoreMode,
   ) {
     this.data = join(volume, DATA);
-    this.staging = new ObjectStaging(volume, isDurable);
+    this.staging = new ObjectStaging(volume, mode === 'writer');
   }
 
-  /** Only one may be open for a volume. @param isDurable False: the caller syncs the file system at the end. */
-  static async open(volume: string, closing: AbortSignal, isDurable = true): Promise<ObjectStore> {
-    const store = new ObjectStore(await realpath(volume), closing, isDurable);
+  static async open(volume: string, closing: AbortSignal, mode: StoreMode = 'writer'): Promise<ObjectStore> {
+    const store = new ObjectStore(await realpath(volume), closing, mode);
     if ((await ifPresent(lstat(join(volume, MINIO)))) !== undefined)
       throw notInS3("buckets in MinIO's format. Incus 7.0 converts one when a client first reads it");
     checkFormatFile(await readSmall(join(volume, FORMAT_FILE)), ['bucket'], 'The bucket');
+    if (mode === 'reader') return store;
     forgetBelow(store.data);
     await store.staging.recover(store.data);
     return store;
@@ -99,9 +105,10 @@ export class ObjectStore {
 
   async read(key: string): Promise<OpenObject | undefined> {
     const path = join(this.data, fileOf(key));
-    const [stored, file] = await this.locks.run(path, async () =>
-      (await isReal(dirname(path))) ? ([await storedMeta(path), await openPlain(path)] as const) : [],
-    );
+    const [stored, file] = await this.locks.run(path, async () => {
+      if (!(await isReal(dirname(path)))) return [];
+      return this.mode === 'reader' ? this.openBesideWriter(key, path) : ([await storedMeta(path), await openPlain(path)] as const);
+    });
     if (file === undefined) return undefined;
     const { handle, stats } = file;
     try {
@@ -120,6 +127,24 @@ export class ObjectStore {
     } catch (error) {
       await handle.close();
       throw error;
+    }
+  }
+
+  /** Needs no lock: the metadata belongs to the content if the path has the same file before and after it is read. */
+  private async openBesideWriter(key: string, path: string): Promise<readonly [ObjectMeta | undefined, PlainFile] | readonly []> {
+    for (;;) {
+      this.closing.throwIfAborted();
+      const file = await openPlain(path);
+      if (file === undefined) return [];
+      let isKept = false;
+      try {
+        const meta = (await this.staging.pendingMeta(key)) ?? (await storedMeta(path));
+        const [held, named] = [await file.handle.stat({ bigint: true }), await ifPresent(lstat(path, { bigint: true }))];
+        isKept = named?.ino === held.ino;
+        if (isKept) return [meta, file];
+      } finally {
+        if (!isKept) await file.handle.close();
+      }
     }
   }
 
@@ -157,7 +182,7 @@ export class ObjectStore {
       return meta;
     };
     const meta = await this.staging.withPath(stage).finally(release);
-    if (this.isDurable) await syncDirectory(dirname(path));
+    if (this.mode === 'writer') await syncDirectory(dirname(path));
     return meta;
   }
 
@@ -270,6 +295,7 @@ export class ObjectStore {
     const [md5, blocks] = [createHash('md5'), new BlockDigests(stats.size)];
     for await (const piece of piecesOf(handle, 0, stats.size, this.closing)) for (const digest of [md5, blocks]) digest.update(piece);
     const meta = { etag: md5.digest('hex'), size: stats.size, last_modified: stats.mtime.toISOString(), key, blocks: blocks.end() };
+    if (this.mode === 'reader') return meta;
     const save = async (staged: string): Promise<void> => {
       await this.staging.write(staged, contentOf(JSON.stringify(meta)));
       await this.locks.run(path, async () => {

@@ -67,17 +67,18 @@ function changed(batch: Batch, { name, exists }: Change): Batch {
  * The objects and subdirectories of a directory in the order of their keys, as bytes (`bytesOf`). Subdirectories end in a slash.
  * @param from Smaller names are left out.
  */
-export async function* sortedNames(directory: string, from: string, batchNames = BATCH_NAMES): AsyncGenerator<string> {
+export async function* sortedNames(directory: string, from: string, batchNames = BATCH_NAMES, isUncached = false): AsyncGenerator<string> {
   for (let next = from; ; ) {
-    const { names, last } = await batchOf(directory, next, batchNames);
+    const { names, last } = await batchOf(directory, next, batchNames, isUncached);
     for (const name of names) if (name >= next) yield name;
     if (last === undefined) return;
     next = `${last}\0`;
   }
 }
 
-async function batchOf(directory: string, from: string, batchNames: number): Promise<Batch> {
+async function batchOf(directory: string, from: string, batchNames: number, isUncached: boolean): Promise<Batch> {
   if ((await ifPresent(lstat(directory)))?.isDirectory() !== true) return { from, names: [], last: undefined, readAtMs: 0 };
+  if (isUncached) return readBatch(directory, from, batchNames);
   const known = cache.get(directory);
   if (known !== undefined && covers(known, from) && performance.now() - known.readAtMs < CACHED_MS) return known;
   const reading = { directory, changes: [] as Change[] };

@@ -1,99 +1,110 @@
-import { once } from 'node:events';
-import { createServer, type Server } from 'node:https';
-import type { Socket } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
-import { parseIp } from '@incus/api/values/address.js';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { joinHostPort } from '@incus/base/host-port.js';
+import { Locks } from '@incus/base/locks.js';
+import { listenFor } from '@incus/drivers/host/kernel/confined-server.js';
 import { parseListenAddress } from '../../http/listeners.js';
 import { Log } from '../../log.js';
-import { ServerCertificate, tlsOptionsOf } from '../../member/certificate.js';
-import { S3Requests } from './s3-requests.js';
+import { Retries } from '../../retries.js';
+import { OpenBuckets } from '../core/open-buckets.js';
+import { LocalSetup } from './local-setup.js';
+import { S3Process } from './s3-process.js';
 
 export const BUCKETS_ADDRESS = 'core.storage_buckets_address';
 const DEFAULT_PORT = 9000;
+/** A process that ends sooner is replaced only after a pause. */
+const STEADY_MS = 1000;
 
-/** Connections use the daemon's descriptors and memory before anyone has authenticated. */
-const CONNECTIONS_MAX = 2048;
-const CONNECTIONS_OF_HOST_MAX = 512;
-const LIMITS = { handshakeTimeout: 10_000, headersTimeout: 20_000, requestTimeout: 0, keepAliveTimeout: 30_000, maxHeaderSize: 16_384 };
-const SILENCE_MS = 120_000;
-
-/** Whom a connection counts against. One host can use every address of an IPv6 /64. */
-export function hostOf(address: string): string {
-  return parseIp(address.replace(/%.*/, ''))?.bytes.slice(0, 8).join() ?? address;
+function bind(text: string): Promise<number> {
+  const { host, port } = parseListenAddress(text, DEFAULT_PORT);
+  return listenFor(host === '' ? { port } : { host, port });
 }
 
-/** Serves S3 over TLS at `core.storage_buckets_address`, with the server's certificate. */
+/** Keeps one S3 process at `core.storage_buckets_address` (decision 71). */
 @Injectable()
 export class S3Listener {
-  private current: { readonly text: string; readonly server: Server } | undefined;
-  private readonly sockets = new Set<Socket>();
-  private readonly countOfHost = new Map<string, number>();
+  private address = '';
+  private current: S3Process | undefined;
+  private readonly locks = new Locks();
+  private readonly restarts = new Retries<'s3'>((_key, error) => this.log.error({ err: error }, 'could not restart the S3 server'));
 
   constructor(
-    @ServerCertificate private readonly certificate: ServerCertificate,
-    @Inject(S3Requests) private readonly requests: S3Requests,
+    @Inject(LocalSetup) private readonly setup: LocalSetup,
+    @Inject(OpenBuckets) private readonly buckets: OpenBuckets,
     @Log private readonly log: Log,
   ) {}
+
+  /** Undefined while no process runs. */
+  get pid(): number | undefined {
+    return this.current?.pid;
+  }
 
   /** Empty while it does not listen. */
   urlOf(bucket: string): string {
     if (this.current === undefined) return '';
-    const { host, port } = parseListenAddress(this.current.text, DEFAULT_PORT);
+    const { host, port } = parseListenAddress(this.address, DEFAULT_PORT);
     return `https://${joinHostPort(host || '::', port)}/${bucket}`;
   }
 
   /** Ends the connections to the former address. @param text Empty: nowhere. @throws Fault `invalid`; the former address then stays */
-  async listenOn(text: string): Promise<void> {
-    const before = this.current?.text ?? '';
-    if (text === before) return;
-    const former = [...this.sockets];
-    // The new address may have the same port.
-    this.current?.server.close();
-    this.current = undefined;
+  listenOn(text: string): Promise<void> {
+    return this.locks.run('address', async () => {
+      if (text === this.address) return;
+      try {
+        const listener = text === '' ? undefined : await this.bindBeside(text);
+        await this.stopProcess();
+        if (listener !== undefined) await this.startProcess(listener);
+        this.address = text;
+      } catch (error) {
+        // It runs when this lock is free.
+        void this.restarts.run('s3', () => this.restart());
+        throw invalid(`Cannot listen on ${text} for storage buckets: ${messageOf(error)}`);
+      }
+    });
+  }
+
+  async stop(): Promise<void> {
+    await this.restarts.stop();
+    await this.listenOn('');
+  }
+
+  /** The former address may cover the new one. */
+  private async bindBeside(text: string): Promise<number> {
     try {
-      await this.open(text);
+      return await bind(text);
     } catch (error) {
-      await this.open(before);
-      throw invalid(`Cannot listen on ${text} for storage buckets: ${messageOf(error)}`);
+      const [former, next] = [this.address || text, text].map((one) => parseListenAddress(one, DEFAULT_PORT).port);
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE' || former !== next) throw error;
+      await this.stopProcess();
+      return bind(text);
     }
-    for (const socket of former) socket.destroy();
   }
 
-  private async open(text: string): Promise<void> {
-    if (text === '') return;
-    const server = createServer({ ...tlsOptionsOf(this.certificate), ...LIMITS });
-    let shown = this.certificate.fingerprint;
-    server.prependListener('connection', (socket: Socket) => {
-      if (shown !== this.certificate.fingerprint) server.setSecureContext(tlsOptionsOf(this.certificate));
-      shown = this.certificate.fingerprint;
-      this.track(socket);
+  private async startProcess(listener: number): Promise<void> {
+    const [started, startedMs] = [await S3Process.start(listener, this.setup), performance.now()];
+    this.current = this.buckets.server = started;
+    const unwatch = this.setup.watch(() => void started.settle());
+    void started.ended.then((reason) => {
+      unwatch();
+      if (this.buckets.server === started) this.buckets.server = undefined;
+      if (this.current !== started) return;
+      this.current = undefined;
+      this.log.error({ reason }, 'the S3 server has ended; restarting it');
+      if (performance.now() - startedMs < STEADY_MS) this.restarts.later('s3', () => this.restart());
+      else void this.restarts.run('s3', () => this.restart());
     });
-    server.on('request', (message, response) => void this.requests.serve(message, response, false));
-    server.on('checkContinue', (message, response) => void this.requests.serve(message, response, true));
-    server.maxConnections = CONNECTIONS_MAX;
-    server.setTimeout(SILENCE_MS);
-    const { host, port } = parseListenAddress(text, DEFAULT_PORT);
-    await once(server.listen(host === '' ? { port } : { host, port }), 'listening');
-    server.on('error', (error) => this.log.error({ err: error }, 'the S3 listener could not accept a connection'));
-    this.current = { text, server };
   }
 
-  private track(socket: Socket): void {
-    const host = hostOf(socket.remoteAddress ?? '');
-    const count = (change: number): number => {
-      const now = (this.countOfHost.get(host) ?? 0) + change;
-      if (now === 0) this.countOfHost.delete(host);
-      else this.countOfHost.set(host, now);
-      return now;
-    };
-    this.sockets.add(socket);
-    socket.once('close', () => {
-      this.sockets.delete(socket);
-      count(-1);
+  private restart(): Promise<void> {
+    return this.locks.run('address', async () => {
+      if (this.current === undefined && this.address !== '') await this.startProcess(await bind(this.address));
     });
-    // TLS takes over the socket in this same event, and needs it open.
-    if (count(1) > CONNECTIONS_OF_HOST_MAX) setImmediate(() => socket.destroy());
+  }
+
+  /** Two processes must never have the same bucket. */
+  private async stopProcess(): Promise<void> {
+    const { current } = this;
+    this.current = undefined;
+    await current?.stop();
   }
 }

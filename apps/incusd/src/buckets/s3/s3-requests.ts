@@ -1,24 +1,16 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
-import { NewerFormat } from '@incus/base/stored-formats.js';
-import { type BucketGrant, grantsOf } from '@incus/db/repositories/storage/storage-bucket-keys.repository.js';
-import { getBucketById } from '@incus/db/repositories/storage/storage-buckets.repository.js';
-import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
-import { OpenBuckets } from '../core/open-buckets.js';
 import { payloadOf } from '../protocol/payload.js';
 import { DamagedObject, S3Error } from '../protocol/s3-error.js';
 import { parseRequest, type S3Request } from '../protocol/s3-request.js';
 import { claimOf, type Proof, withoutSignature } from '../protocol/signature.js';
 import { ownerOf, sendError, sendResult } from './exchange.js';
+import { explained, type LogError } from './explained.js';
 import { operationOf } from './operations.js';
+import type { Grant, ServedBuckets } from './served-buckets.js';
 
-type Verified = BucketGrant & { readonly proof: Proof };
+type Verified = Grant & { readonly proof: Proof };
 type Grants = readonly [Verified, ...Verified[]];
 
 /** Incus does not record when a bucket was created. */
@@ -47,17 +39,11 @@ function drain(message: IncomingMessage, socket: Socket, limitMs: number): void 
   message.once('end', cancel);
 }
 
-/**
- * Authenticates S3 requests and runs them. It reads this member's replica, so buckets work while the cluster has no quorum. That is
- * safe, because only the member of a bucket changes its keys.
- */
-@Injectable()
+/** Authenticates S3 requests and runs them. */
 export class S3Requests {
   constructor(
-    @StoreOf private readonly store: Store,
-    @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(OpenBuckets) private readonly buckets: OpenBuckets,
-    @Log private readonly log: Log,
+    private readonly buckets: ServedBuckets,
+    private readonly logError: LogError,
   ) {}
 
   /** Never rejects. @param awaitsContinue The client sends the body only after `100 Continue`. */
@@ -79,7 +65,7 @@ export class S3Requests {
     } catch (error) {
       const isGone = response.destroyed || socket.destroyed;
       // A download that fails has closed its connection already, and its error must still be logged.
-      const refusal = isGone && isDisconnection(error) ? undefined : this.explained(error);
+      const refusal = isGone && isDisconnection(error) ? undefined : explained(error, this.logError);
       if (refusal !== undefined && !isGone && !response.writableEnded) sendError(response, refusal);
     }
     await body.return?.();
@@ -88,12 +74,11 @@ export class S3Requests {
 
   private async answer(signed: S3Request, grants: Grants, response: ServerResponse, body: AsyncIterable<Buffer>): Promise<void> {
     const { socket } = response.req;
-    const [{ bucketId, role, proof }] = grants;
+    const [{ bucket, role, proof }] = grants;
     if (signed.bucket === '') return listBuckets(signed, grants, response);
     const request = withoutSignature(signed);
     const operation = operationOf(request);
     if (role !== 'admin' && operation.reads !== true) throw new S3Error('AccessDenied', 'The key is read-only');
-    const bucket = this.store.readNow((view) => getBucketById(view, bucketId));
     const gone = new AbortController();
     const abort = (): void => gone.abort();
     const disconnect = (): void => void socket.destroy();
@@ -115,7 +100,7 @@ export class S3Requests {
       await run;
     } catch (error) {
       if (error instanceof DamagedObject)
-        this.log.error({ bucket: bucket.name, project: bucket.project, reason: error.message }, 'refused to serve a damaged object');
+        this.logError({ bucket: bucket.name, project: bucket.project, reason: error.message }, 'refused to serve a damaged object');
       throw error;
     } finally {
       socket.off('close', abort);
@@ -125,7 +110,7 @@ export class S3Requests {
   /** The answer does not reveal whether a bucket of a different tenant exists. @throws S3Error */
   private authenticate(request: S3Request): Grants {
     const claim = claimOf(request, clock.nowMs());
-    const candidates = this.store.readNow((view) => grantsOf(view, this.thisMember.id, claim.accessKey, request.bucket || undefined));
+    const candidates = this.buckets.grantsOf(claim.accessKey, request.bucket);
     if (candidates.length === 0)
       throw request.bucket === ''
         ? new S3Error('InvalidAccessKeyId', 'No bucket on this server has the access key')
@@ -137,21 +122,10 @@ export class S3Requests {
     if (first === undefined) throw new S3Error('SignatureDoesNotMatch', 'The signature does not match. Check the secret key');
     return [first, ...rest];
   }
-
-  private explained(error: unknown): S3Error {
-    if (error instanceof S3Error) return error;
-    if (error instanceof NewerFormat) return new S3Error('NotImplemented', error.message);
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'EDQUOT') return new S3Error('QuotaExceeded', 'The bucket has reached its size');
-    if (code === 'ENOSPC') return new S3Error('InsufficientStorage', 'The volume of the bucket or its storage pool is full');
-    if (error instanceof Fault && error.kind === 'unavailable') return new S3Error('ServiceUnavailable', error.message);
-    this.log.error({ err: error }, 'could not serve an S3 request');
-    return new S3Error('InternalError', "The request failed. The server's log has the details");
-  }
 }
 
-function listBuckets({ method, path }: S3Request, grants: readonly BucketGrant[], response: ServerResponse): void {
+function listBuckets({ method, path }: S3Request, grants: readonly Grant[], response: ServerResponse): void {
   if (method !== 'GET' || path !== '/') throw new S3Error('MethodNotAllowed', 'The URL must begin with the name of a bucket');
-  const Bucket = [...new Set(grants.map(({ bucket }) => bucket))].map((Name) => ({ Name, CreationDate: UNKNOWN_DATE }));
+  const Bucket = [...new Set(grants.map(({ bucket }) => bucket.name))].map((Name) => ({ Name, CreationDate: UNKNOWN_DATE }));
   sendResult(response, 'ListAllMyBucketsResult', { Owner: ownerOf('incus'), Buckets: { Bucket } });
 }

@@ -5,8 +5,6 @@ import { hasBucketTables } from './storage-bucket-rows.js';
 
 /** A bucket and its keys are one change of the database when they are imported, or move with a server. */
 const KEYS_MAX = 1000;
-/** Tenants choose access keys, and each match costs the listener a signature. */
-const GRANTS_MAX = 100;
 
 export const listBucketKeys = (view: View, bucketId: number): StorageBucketKey[] =>
   view.all(
@@ -69,18 +67,17 @@ export function deleteBucketKey(tx: Tx, bucketId: number, name: string): void {
 /** What the holder of a secret key may do. */
 export interface BucketGrant {
   readonly bucketId: number;
-  readonly bucket: string;
+  readonly accessKey: string;
   readonly secretKey: string;
   readonly role: string;
 }
 
-/** The grants of an access key on a member. @param bucket Undefined: in all of its buckets. */
-export function grantsOf(view: View, nodeId: number, accessKey: string, bucket: string | undefined): BucketGrant[] {
+/** The keys of all buckets of a member. */
+export function grantsOn(view: View, nodeId: number): BucketGrant[] {
   if (!hasBucketTables(view)) return [];
   return view.all(
-    `SELECT b.id AS bucketId, b.name AS bucket, k.secret_key AS secretKey, k.role FROM storage_buckets_keys k
-     JOIN storage_buckets b ON b.id = k.storage_bucket_id WHERE b.node_id = ? AND k.access_key = ? ${bucket === undefined ? '' : 'AND b.name = ?'}
-     ORDER BY k.id LIMIT ${GRANTS_MAX}`,
-    ...[nodeId, accessKey, ...(bucket === undefined ? [] : [bucket])],
+    `SELECT b.id AS bucketId, k.access_key AS accessKey, k.secret_key AS secretKey, k.role FROM storage_buckets_keys k
+     JOIN storage_buckets b ON b.id = k.storage_bucket_id WHERE b.node_id = ? ORDER BY k.id`,
+    nodeId,
   );
 }

@@ -41,7 +41,10 @@ export interface ProcessOptions {
 }
 
 /** For a program with streams. Without `stallMs`, it has {@link TRANSFER}. */
-export type StreamOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'stallMs' | 'confinement' | 'prefix'>;
+export type StreamOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'stallMs' | 'confinement' | 'prefix'> & {
+  /** An open file or socket that the program gets as descriptor 3. */
+  readonly descriptor?: number;
+};
 
 /** The deadline of transfers. The other side may read a whole disk before it sends anything. */
 export const TRANSFER = { stallMs: 6 * 3600_000 } as const;
@@ -94,8 +97,7 @@ interface Launched {
   readonly kill: (signal: number) => void;
 }
 
-type LaunchOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'mustFinish' | 'confinement' | 'prefix'> &
-  Pick<BrokerOrder, 'inputPath' | 'asNobody'>;
+type LaunchOptions = StreamOptions & Pick<ProcessOptions, 'mustFinish'> & Pick<BrokerOrder, 'inputPath' | 'asNobody'>;
 
 async function launch(command: readonly [string, ...string[]], given: LaunchOptions, streams: readonly StreamNumber[]): Promise<Launched> {
   const confined = given.confinement === undefined ? undefined : await sandbox.command(command, given.confinement);
@@ -103,7 +105,7 @@ async function launch(command: readonly [string, ...string[]], given: LaunchOpti
   // The sandbox changes the user itself, and needs root for that.
   const options = confined === undefined ? given : { ...given, asNobody: false };
   const env = options.env ?? process.env;
-  if (!broker?.usable) return fork(argv, { ...options, env, cwd: options.cwd }, streams);
+  if (!broker?.usable || options.descriptor !== undefined) return fork(argv, { ...options, env, cwd: options.cwd }, streams);
   const started = await broker.start({ ...options, argv, env, cwd: options.cwd, streams });
   return { ...started, stream: (number) => present(started.streams.get(number)) };
 }
@@ -116,7 +118,7 @@ function present<T>(value: T | null | undefined): T {
 /** The same without the broker. */
 async function fork(
   argv: readonly [string, ...string[]],
-  { env, cwd, inputPath, asNobody, mustFinish }: Omit<BrokerOrder, 'argv' | 'streams'>,
+  { env, cwd, inputPath, asNobody, mustFinish, descriptor }: Omit<BrokerOrder, 'argv' | 'streams'> & Pick<StreamOptions, 'descriptor'>,
   streams: readonly StreamNumber[],
 ): Promise<Launched> {
   const input = inputPath === undefined ? undefined : openSync(inputPath, 'r');
@@ -124,7 +126,8 @@ async function fork(
     const last = Math.max(2, ...streams);
     const stdio = Array.from({ length: last + 1 }, (_, number) => (streams.includes(number as StreamNumber) ? 'pipe' : 'ignore'));
     const identity = asNobody === true ? { uid: NOBODY, gid: NOBODY } : {};
-    return await spawned(argv, { stdio: [input ?? present(stdio[0]), ...stdio.slice(1)], env, cwd, ...identity }, mustFinish === true);
+    const rest = [...stdio.slice(1), ...(descriptor === undefined ? [] : [descriptor])];
+    return await spawned(argv, { stdio: [input ?? present(stdio[0]), ...rest], env, cwd, ...identity }, mustFinish === true);
   } finally {
     // At once: whoever waits for the program has to listen before it can have ended.
     if (input !== undefined) closeSync(input);
