@@ -139,7 +139,10 @@ test(
   'an object of 1 GiB passes in both directions with little memory',
   async () => {
     const { s3 } = create('dir', 'large');
-    const peak = (): number => Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${daemon.pid}/status`, 'utf8'))?.[1]) * 1024;
+    await s3.ask('HEAD', '/large');
+    const children = readFileSync(`/proc/${daemon.pid}/task/${daemon.pid}/children`, 'utf8').trim().split(' ');
+    const server = children.find((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('incusd-s3'));
+    const peak = (): number => Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${server}/status`, 'utf8'))?.[1]) * 1024;
     const [before, block] = [peak(), randomBytes(MIB)];
     const { sent, answer } = s3.begin('PUT', '/large/object', { 'content-length': String(1024 * MIB) });
     for (let count = 0; count < 1024; count++) await new Promise((resolve) => sent.write(block, resolve));

@@ -7,6 +7,8 @@ import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 /** File access that follows no links. Tenants cannot create one, but a pool that was recovered or taken over may hold anything. */
 
 export const PIECE_BYTES = 256 * 1024;
+/** A block, which is held back for its digest anyway. Each read costs a trip to a different thread. */
+const READ_BYTES = 1024 * 1024;
 const SMALL_BYTES_MAX = 1024 * 1024;
 
 /** Whether the path exists, and no part of it is a link. */
@@ -41,10 +43,18 @@ export async function readSmall(path: string): Promise<string | undefined> {
   }
 }
 
+const SPARE_BUFFERS_MAX = 16;
+const spareBuffers: Buffer[] = [];
+
+/** Gives back a piece of {@link piecesOf} that nothing uses any more. New buffers cost a download a fifth of its CPU time. */
+export function recycle({ buffer }: Buffer): void {
+  if (buffer.byteLength === READ_BYTES && spareBuffers.length < SPARE_BUFFERS_MAX) spareBuffers.push(Buffer.from(buffer));
+}
+
 export async function* piecesOf(handle: FileHandle, start: number, bytes: number, signal: AbortSignal): AsyncGenerator<Buffer> {
   for (let done = 0; done < bytes; ) {
     signal.throwIfAborted();
-    const buffer = Buffer.allocUnsafe(Math.min(PIECE_BYTES, bytes - done));
+    const buffer = (bytes - done >= READ_BYTES ? spareBuffers.pop() : undefined) ?? Buffer.allocUnsafe(Math.min(READ_BYTES, bytes - done));
     const { bytesRead } = await handle.read(buffer, 0, buffer.length, start + done);
     if (bytesRead === 0) throw new Fault('internal', 'The file of an object was truncated while it was read');
     done += bytesRead;
@@ -52,7 +62,7 @@ export async function* piecesOf(handle: FileHandle, start: number, bytes: number
   }
 }
 
-/** A sync occupies one of Node's few threads for files. Uploads get two, so that the rest of the daemon keeps the others. */
+/** A sync occupies one of Node's few threads for files. Uploads get two, so that reads keep the others. */
 const SYNC_LANES = 2;
 const syncs = new Locks();
 let syncCount = 0;

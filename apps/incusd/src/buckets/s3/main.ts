@@ -5,6 +5,8 @@ import { s3Server } from './s3-server.js';
 import { ServedBuckets } from './served-buckets.js';
 
 const LISTENER = 3;
+/** The fastest first, as in Incus. */
+const CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256';
 const LOGGED_LENGTH_MAX = 4000;
 
 const daemon: Calls<Request> = new Calls(process.stdin, process.stdout, (order) => obey(order as Order), Number.POSITIVE_INFINITY);
@@ -25,7 +27,8 @@ function obey(order: Order): Promise<void> | void {
   if (order.do === 'close') return buckets.close(order.id);
   const { tls } = order.setup;
   buckets.replace(order.setup.buckets);
-  if (tls.cert !== certificate) server.setSecureContext({ ...tls, ca: [], minVersion: 'TLSv1.3' });
+  if (tls.cert !== certificate)
+    server.setSecureContext({ ...tls, ca: [], minVersion: 'TLSv1.3', ciphers: CIPHERS, honorCipherOrder: true });
   if (certificate === undefined) server.listen({ fd: LISTENER });
   certificate = tls.cert;
 }

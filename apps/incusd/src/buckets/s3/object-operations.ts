@@ -1,8 +1,8 @@
-import { pipeline } from 'node:stream/promises';
 import { attributesFrom, attributesOf, type ObjectMeta, STORED_HEADERS, USER_META } from '../objects/object-meta.js';
 import { keyError, requireNewKey } from '../objects/object-names.js';
 import { withChecksum } from '../objects/object-staging.js';
 import type { OpenObject } from '../objects/object-store.js';
+import { recycle } from '../objects/plain-files.js';
 import { objectFields, objectHeaders, requestedAlgorithm } from '../protocol/checksums.js';
 import { notInS3, S3Error } from '../protocol/s3-error.js';
 import { bytesOf, cut, decoded, type S3Request, textOf } from '../protocol/s3-request.js';
@@ -54,13 +54,29 @@ export const getObject = (exchange: Exchange): Promise<void> =>
     response.writeHead(range === undefined ? 200 : 206, { ...headers, 'content-length': bytes });
     if (first === undefined || first.done === true) return void response.end();
     try {
-      response.write(first.value);
-      await pipeline(pieces, response, { signal });
+      await send(exchange, first.value);
+      for await (const piece of pieces) await send(exchange, piece);
+      response.end();
     } catch (error) {
       response.destroy();
       throw error;
     }
   });
+
+/** Resolves when the connection has taken the piece, whose memory is then used again. */
+function send({ response, signal }: Exchange, piece: Buffer): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const abort = (): void => reject(signal.reason as Error);
+    signal.addEventListener('abort', abort);
+    response.write(piece, (error) => {
+      signal.removeEventListener('abort', abort);
+      if (error) return reject(error);
+      recycle(piece);
+      resolve();
+    });
+  });
+}
 
 export const OVERRIDES: readonly string[] = ['content-type', ...STORED_HEADERS].map((name) => `response-${name}`);
 

@@ -18,7 +18,7 @@ const UNKNOWN_DATE = new Date(0).toISOString();
 
 /** How long the rest of a body is read after the reply. */
 const DRAIN_MS = { anonymous: 3000, authenticated: 120_000 };
-const DISCONNECTED = /^(ABORT_ERR|ECONNRESET|EPIPE|ERR_STREAM_\w+)$/;
+const DISCONNECTED = /^(ABORT_ERR|ECANCELED|ECONNRESET|EPIPE|ERR_STREAM_\w+)$/;
 
 /** Whether the error only says that the connection has ended. */
 function isDisconnection(error: unknown): boolean {

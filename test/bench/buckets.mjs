@@ -1,0 +1,4 @@
+/** `npm run bench:buckets`: see buckets.ts. */
+import { runBundled } from '../harness/bundled.mjs';
+
+await runBundled('test/bench/buckets.ts');
