@@ -67,6 +67,30 @@ test('an attached volume stays usable, but neither becomes writable nor comes ba
   expect(await operator.errorOf('PUT', path, { restore: 'attached' })).toBe(takesVolume('private'));
 });
 
+test('a dependent volume takes the right to edit it, and a new one the right to create volumes', async () => {
+  await slice.ok('POST', VOLUMES, { name: 'lent' });
+  const [path, devices] = ['/1.0/instances/depends', { data: disk('lent', { dependent: 'true' }) }];
+  const operator = await operatorOf('depends', { data: disk('lent') });
+  expect(await operator.errorOf('PATCH', path, { devices })).toBe(takesVolume('lent'));
+  const roles = [
+    { role: 'operator', type: 'instance', name: 'depends' },
+    { role: 'operator', type: 'storage_volume', name: 'pool/lent' },
+  ] as const;
+  expect(await (await RoleHolder.withRoles(slice, 'editor', ...roles)).errorOf('PATCH', path, { devices })).toBe('');
+
+  // The project "shared" has the volumes of "default", where its operator may create none.
+  const copier = await RoleHolder.withRoles(slice, 'copier', ...roles, { role: 'operator', type: 'project', name: 'shared' });
+  const copy = {
+    name: 'copy',
+    devices: { data: { ...devices.data, source: 'new' } },
+    source: { type: 'copy', source: 'depends', project: 'default' },
+  };
+  expect(await copier.errorOf('POST', '/1.0/instances?project=shared', copy)).toBe(takesVolume('new'));
+  expect((await slice.ask('GET', `${VOLUMES}/new`)).status).toBe(404);
+  await done('POST', '/1.0/instances?project=shared', copy);
+  expect((await slice.ask('GET', `${VOLUMES}/new`)).status).toBe(200);
+});
+
 test('the operator of a profile attaches no volume without a role', async () => {
   await slice.ok('POST', '/1.0/profiles', { name: 'mine' });
   const operator = await RoleHolder.withRoles(slice, 'profile', { role: 'operator', type: 'profile', name: 'mine' });

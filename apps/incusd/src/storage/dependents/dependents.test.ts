@@ -7,6 +7,7 @@ import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { Fault } from '@incus/base/fault.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { archive } from '../../../../../test/fixtures/images/hand-made-tar.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { planVolumes, withVolumes } from '../../backup-repositories/restoring/set-volumes.js';
 import { withoutAbsentDependents } from './dependent-archives.js';
@@ -233,6 +234,30 @@ test('an import or a restore from a repository does not adopt an unrelated volum
   };
   expect([createdAt, '2020-01-01T00:00:00Z'].map(restored).map(keyOf)).toEqual(['true', undefined]);
   expect(await setDisk({})).toBe('');
+});
+
+const BACKED_UP = { pool: { name: 'pool', driver: 'dir' }, volume: { name: 'new', type: 'custom', content_type: 'filesystem' } };
+
+test.each([
+  ['a null', [null], 'dependent_volumes'],
+  ['no list', 'text', 'dependent_volumes'],
+  ['no volume', [{ pool: BACKED_UP.pool }], 'dependent_volumes'],
+  ['a null among the snapshots', [{ ...BACKED_UP, volume_snapshots: [null] }], 'volume_snapshots'],
+  ['a volume without a disk', [{ ...BACKED_UP, volume: { ...BACKED_UP.volume, name: 'other' } }], 'is not attached'],
+  ['a snapshot that is a path', [{ ...BACKED_UP, volume_snapshots: [{ name: '..' }] }], 'name'],
+  ['the same volume twice', [BACKED_UP, BACKED_UP], 'already exists'],
+])('a backup with malformed dependent volumes is refused: %s', async (_what, dependents, cause) => {
+  const devices = { root: { type: 'disk', path: '/', pool: 'pool' }, data: { ...DISK, source: 'new' } };
+  const container = { name: 'd', architecture: 'x86_64', type: 'container', devices, expanded_devices: devices };
+  const config = { container, pool: BACKED_UP.pool, volume: { name: 'd' }, dependent_volumes: dependents };
+  const index = JSON.stringify({ name: 'd', backend: 'dir', pool: 'pool', type: 'container', config });
+  const backup = archive(
+    { name: 'backup/index.yaml', data: index },
+    { name: 'backup/container/backup.yaml', data: JSON.stringify(config) },
+  );
+  const answer = await slice.ask('POST', '/1.0/instances', backup, { 'content-type': 'application/octet-stream' });
+  expect(answer.status === 202 ? await slice.outcome(answer) : answer.error).toContain(cause);
+  expect([await volumes(), (await slice.ask('GET', '/1.0/instances/d')).status]).toEqual([['v', 'v/s'], 404]);
 });
 
 test('a snapshot is refused while an export holds the volume', async () => {
