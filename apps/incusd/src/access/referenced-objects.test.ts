@@ -81,7 +81,7 @@ test('a dependent volume takes the right to edit it, and a new one the right to 
   // The project "shared" has the volumes of "default", where its operator may create none.
   const copier = await RoleHolder.withRoles(slice, 'copier', ...roles, { role: 'operator', type: 'project', name: 'shared' });
   const copy = {
-    name: 'copy',
+    name: 'copied-dependent',
     devices: { data: { ...devices.data, source: 'new' } },
     source: { type: 'copy', source: 'depends', project: 'default' },
   };

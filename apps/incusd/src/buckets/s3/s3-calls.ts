@@ -100,7 +100,7 @@ export class Calls<Sent> {
 
   private end(failure: Error): Error {
     this.failure = failure;
-    for (const { reject } of this.waiting.values()) reject(failure);
+    for (const waiter of this.waiting.values()) waiter.reject(failure);
     this.waiting.clear();
     return failure;
   }
