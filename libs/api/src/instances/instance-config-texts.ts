@@ -9,9 +9,18 @@ import { HEALTH_CHECK_TEXTS } from './health-check.js';
 export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'boot.autorestart': ['Restarts the instance when it exits unexpectedly, at most ten times a minute.', '`false`'],
   'boot.autostart': ['Whether the instance starts with the server.', 'as before the server was stopped'],
-  'boot.autostart.delay': ['Seconds to wait after this instance before the next one starts.', '`0`'],
-  'boot.autostart.priority': ['Instances with higher numbers start first.', '`0`'],
-  'boot.stop.priority': ['Instances with higher numbers are stopped first.', '`0`'],
+  'boot.autostart.delay': [
+    'Seconds to wait after this instance before the next one starts. In a restricted project it delays only that project.',
+    '`0`',
+  ],
+  'boot.autostart.priority': [
+    'Instances with higher numbers start first. A restricted project has its own order, and waits for the higher numbers of unrestricted ones.',
+    '`0`',
+  ],
+  'boot.stop.priority': [
+    'Instances with higher numbers are stopped first. Unrestricted projects wait a minute at most for restricted ones.',
+    '`0`',
+  ],
   'boot.host_shutdown_action': [
     'What happens to the instance when the server shuts down: `stop`, `force-stop`, for containers `refresh-migrate`, or for VMs `stateful-stop`.',
     '`stop`',
