@@ -23,6 +23,8 @@ export interface ClientOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** Called for each warning on a successful reply, for example when a cluster member could not apply the change. */
   readonly onWarning?: ((text: string) => void) | undefined;
+  /** Called whenever the server has accepted a request other than GET or HEAD. */
+  readonly onWrite?: (() => void) | undefined;
   /** Collects the body of an envelope. Set it to limit what a server that you do not trust can send. */
   readonly readEnvelope?: ((reply: IncomingMessage) => Promise<Buffer>) | undefined;
 }
@@ -228,7 +230,9 @@ export class IncusClient {
       else headers[name] = value;
     }
     const reply = await this.transport.request({ method, path: url, headers, body: payload, signal: options.signal });
-    if ((reply.statusCode ?? 0) < 400) for (const text of warningsOf(reply.headers)) this.options.onWarning?.(text);
+    if ((reply.statusCode ?? 0) >= 400) return reply;
+    for (const text of warningsOf(reply.headers)) this.options.onWarning?.(text);
+    if (method !== 'GET' && method !== 'HEAD') this.options.onWrite?.();
     return reply;
   }
 

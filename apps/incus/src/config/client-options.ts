@@ -8,5 +8,10 @@ function onWarning(text: string): void {
   printWarning(text);
 }
 
+let writes = 0;
+
+/** How many requests that may change something the servers have accepted from this process. */
+export const acceptedWrites = (): number => writes;
+
 /** Options for every connection that the command line makes. */
-export const CLIENT_OPTIONS: ClientOptions = { userAgent: USER_AGENT, onWarning };
+export const CLIENT_OPTIONS: ClientOptions = { userAgent: USER_AGENT, onWarning, onWrite: () => void writes++ };

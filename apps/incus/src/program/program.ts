@@ -1,8 +1,10 @@
+import { ConnectError } from '@incus/client/api-error.js';
 import { saysNoMajority } from '@incus/api/cluster/majority.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { Call, Command, LazyCommand } from '../cli/command.js';
 import { CommandFailure } from '../cli/command-failure.js';
 import { Cli } from '../cli/cli.js';
+import { acceptedWrites } from '../config/client-options.js';
 import { firstRun } from '../cli/first-run.js';
 import type { FlagSet, FlagValues, ParsedFlags } from '../cli/flags.js';
 import { parseFlags } from '../cli/flags.js';
@@ -87,9 +89,12 @@ export class Program {
       print((await import('./explain.js')).explanation(help.path, command.usage, parsed.args));
       return 0;
     }
+    const writesBefore = acceptedWrites();
     try {
       await command.run(call);
     } catch (error) {
+      if (error instanceof ConnectError && acceptedWrites() > writesBefore && !error.message.includes('may have succeeded'))
+        throw new ConnectError(`${error.message}. The command had begun, and may have succeeded`, { cause: error });
       throw onlyLooks(command.name, parsed.values['request']) ? withHint(error, cli) : error;
     } finally {
       const { notice } = cli.config.remembered;
