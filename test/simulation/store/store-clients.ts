@@ -109,7 +109,7 @@ export class StoreClients {
         else {
           await work(ask);
           this.alsoWrite?.(life.store, tx, attempt.mark);
-          tx.emit({ project: attempt.mark, lifecycle: { action: 'simulated', source: attempt.mark } });
+          tx.emit({ check: undefined, project: attempt.mark, lifecycle: { action: 'simulated', source: attempt.mark } });
         }
         // Work that ended for want of more keys runs again, and gives back those it had.
         history.ids.push(...ids);

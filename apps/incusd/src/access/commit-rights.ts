@@ -8,7 +8,7 @@ import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
 import { rightsRowsOf } from '@incus/db/repositories/access/rights-rows.js';
 import type { View } from '@incus/db/store/store.js';
 import { authorizerOf, demand } from './authorizer.js';
-import type { Caller, Limits } from './caller.js';
+import { type Caller, type Limits, limitsOf } from './caller.js';
 import { type Asked, authorize } from './decide.js';
 import { projectObject } from './entitlements.js';
 import { losesRoles } from './granted-roles.js';
@@ -87,12 +87,14 @@ export function checkAgainAtCommit(caller: Caller, asked: Asked, request: Incomi
   // Joining or leaving a cluster replaces the database, and the caller's certificate with it.
   if (method === 'GET' || !path.startsWith('/1.0') || path === '/1.0/cluster') return;
   const now = trust.limitsOf(caller, request);
-  const before = now?.();
-  if (now !== undefined && before !== undefined) admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }));
+  if (now === undefined) return;
+  // A forwarded request has the rights that its first member found, which may be gone by now.
+  const before = caller.identity.kind === 'member' ? limitsOf(caller) : now();
+  if (before !== undefined) admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }));
 }
 
 /**
- * A transaction that announces an event needs no call.
+ * For a transaction without an event, and for work that has waited and changes no row.
  * @throws Fault `forbidden` if the request of this requestor would be refused now, or writes to a project that is closed to it
  */
 export function requireRights(view: View, requestor: EventLifecycleRequestor, write?: Write): void {

@@ -83,8 +83,10 @@ export class GroupRights {
     // Only the first member knows the claims of an OIDC login.
     if (subject === undefined) return forwarded && (() => ({ roles: this.of(forwarded.groups) }));
     const tokenId = (): number | undefined => (protocol === 'token' ? this.current().tokenIds.get(name) : undefined);
-    const admittedId = tokenId();
+    let admittedId = tokenId();
     return () => {
+      // This member may learn of a new token after the request that was forwarded for it.
+      admittedId ??= tokenId();
       const roles = this.rolesNow(subject);
       return roles === 'none' || tokenId() !== admittedId ? undefined : { roles };
     };

@@ -3,7 +3,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import type { AnnouncedEvent, Store, Tx } from '@incus/db/store/store.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { StoreOf } from '../store.port.js';
-import { ChangeRunner } from './change-runner.js';
+import { ChangeRunner, isUnknownOutcome } from './change-runner.js';
 import type { JournalRecord } from './records.js';
 
 export interface InsertedRows {
@@ -49,15 +49,16 @@ export class ClusterCreations {
   }
 
   async finish(objects: ClusterObjects, { id, isNew }: InsertedRows, event: AnnouncedEvent): Promise<void> {
-    await objects.make(id).catch(async (error: unknown) => {
+    const undo = async (error: unknown): Promise<never> => {
       if (isNew) await objects.undo(id).catch(unfinished);
       throw error;
+    };
+    await objects.make(id).catch(undo);
+    const commit = this.store.transaction(async (tx) => {
+      await objects.markCreated(tx, id);
+      if (isNew) tx.emit(event);
+      else event.check?.(tx);
     });
-    await this.store
-      .transaction(async (tx) => {
-        await objects.markCreated(tx, id);
-        if (isNew) tx.emit(event);
-      })
-      .catch(unfinished);
+    await commit.catch((error: unknown) => (isUnknownOutcome(error) ? unfinished(error) : undo(error)));
   }
 }

@@ -12,6 +12,8 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { VERSION } from './version.js';
 
 const USER_AGENT = `Incus ${VERSION}`;
+/** During the upgrade to it, a project cannot allow the hosts of a CDN yet. Callers check the first address in any case. */
+const WILDCARD_SCHEMA = 24;
 
 /** `core.proxy_*`. For keys that are unset, the web client falls back to the environment. */
 export function configuredProxies(store: Store): ProxySettings {
@@ -43,7 +45,10 @@ export function projectWeb(
   projects: readonly [string, ...string[]],
   options: Pick<WebOptions, 'certificate' | 'allowsTls12' | 'silenceMs'> = {},
 ): WebClient {
-  const admit = ({ href }: URL): void => store.readNow((view) => projects.forEach((project) => requireImageServer(view, project, href)));
+  const admit = ({ href }: URL): void => {
+    if (store.schemaVersion >= WILDCARD_SCHEMA)
+      store.readNow((view) => projects.forEach((project) => requireImageServer(view, project, href)));
+  };
   return new WebClient({ ...options, proxies: configuredProxies(store), userAgent: USER_AGENT, admit });
 }
 

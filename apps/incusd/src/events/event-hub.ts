@@ -2,7 +2,7 @@ import type { Event, EventLifecycle, EventType } from '@incus/api/server/event.j
 import { hideUrlSecretsIn } from '@incus/base/url-secrets.js';
 import { pathEscape } from '@incus/api/values/go-url.js';
 import type { Operation } from '@incus/api/server/operation.js';
-import type { AnnouncedEvent, Commit, CommittedEvent } from '@incus/db/store/store.js';
+import type { AnnouncedEvent, Commit, CommittedEvent, View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT, projectQuery, type Caller } from '../access/caller.js';
 import { requireRights } from '../access/commit-rights.js';
 import { withoutSecretMetadata } from '../access/operation-rights.js';
@@ -190,6 +190,6 @@ export function lifecycleEvent(
     // 6.0 names its object in events about instances themselves, and nowhere else.
     ...(isInstance ? { name: name ?? path[1], project } : {}),
   };
-  const event = { project: project === '' ? DEFAULT_PROJECT : project, lifecycle };
-  return caller === undefined ? event : { ...event, check: (view) => requireRights(view, caller.requestor, { action, path, project }) };
+  const check = caller && ((view: View): void => requireRights(view, caller.requestor, { action, path, project }));
+  return { project: project === '' ? DEFAULT_PROJECT : project, lifecycle, check };
 }

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { basename } from 'node:path';
 import type { INestApplication, Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -159,7 +160,8 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
   if (fullDisk !== undefined) fastify.addHook('preHandler', (request, reply, done) => fullDisk.serve(request, reply, done));
   // Fastify runs no `onResponse` for a client that has hung up, although its change was made.
   fastify.addHook('onSend', (request, reply, _payload, done) => {
-    if (request.raw.socket.destroyed) auditor?.ended(request, reply);
+    // Node takes the socket from a request whose body was given up.
+    if (((request.raw.socket as Socket | null) ?? reply.raw.socket)?.destroyed === true) auditor?.ended(request, reply);
     done();
   });
   fastify.addHook('onResponse', async (request, reply) => {

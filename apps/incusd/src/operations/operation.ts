@@ -35,6 +35,8 @@ export interface OperationSpec {
   readonly cancellable?: boolean;
   /** A daemon that stops does not cancel it, as it would a restart whose instance is half shut down. */
   readonly outlastsDrain?: boolean;
+  /** A different server waits for it, and gives up soon. So it does not wait for a slot. */
+  readonly isAwaited?: boolean;
   /** Takes a websocket that showed a secret. @throws Fault `forbidden` when the secret is none of ours. */
   readonly connect?: (secret: string, accept: () => Promise<WebSocket>) => Promise<void>;
   /** A secret that leaked must not open a shell: only who began the operation may connect, whatever secrets others know. */

@@ -135,6 +135,7 @@ export class OperationsService {
   async drain(timeoutMs: number): Promise<void> {
     const running = [...this.operations.values()].filter((operation) => operation.isWork && !operation.isFinal);
     for (const operation of running) if (operation.mayCancel && !operation.outlastsDrain) operation.cancel();
+    this.scheduler.endWaits();
     await within(timeoutMs, Promise.all(running.map((operation) => operation.done)));
     this.drained.abort(new Fault('unavailable', 'Shutting down'));
   }
@@ -147,7 +148,8 @@ export class OperationsService {
   /** The wait for a slot cannot fail, because `run` may have to clean up after its request. @throws Fault `too-many` */
   private paced(caller: Caller | undefined, spec: OperationSpec): OperationSpec {
     const { run, project: owner } = spec;
-    if (caller === undefined || run === undefined || (spec.class ?? 'task') !== 'task' || isUnlimited(caller)) return spec;
+    const isPaced = (spec.class ?? 'task') === 'task' && spec.isAwaited !== true;
+    if (caller === undefined || run === undefined || !isPaced || isUnlimited(caller)) return spec;
     if (this.scheduler.waiting('operation', { owner }) >= WAITING_MAX)
       throw new Fault('too-many', `${WAITING_MAX} operations of this project are waiting already. Try again later`);
     return { ...spec, run: (operation, signal) => this.scheduler.run('operation', { owner }, () => run(operation, signal)) };

@@ -73,6 +73,7 @@ class Queue {
 /** Shares this server's slow work among projects. See docs/decisions/0075-one-scheduler-for-slow-work.md. */
 export class WorkScheduler {
   private readonly queues = new Map<string, Queue>();
+  private readonly waits = new Set<(reason: Error) => void>();
 
   /** Begins `work` at once if a slot is free. @throws Fault `too-many`; `unavailable` after too long a wait; the reason of the signal */
   async run<T>(kind: WorkKind, order: WorkOrder, work: () => Promise<T>): Promise<T> {
@@ -80,7 +81,7 @@ export class WorkScheduler {
     const limits: WorkLimits = SLOW_WORK[kind];
     const queue = this.queueOf(kind, order);
     const share = queue.shareOf(order.owner);
-    if (share.waiting.length > 0 || !queue.tryTake(share)) await waitForSlot(queue, share, order, limits);
+    if (share.waiting.length > 0 || !queue.tryTake(share)) await waitForSlot(queue, share, order, limits, this.waits);
     let isHeld = true;
     const release = (): void => {
       if (isHeld) queue.release(share);
@@ -93,6 +94,11 @@ export class WorkScheduler {
       clearTimeout(timer);
       release();
     }
+  }
+
+  /** For a daemon that stops: the tasks whose wait has a deadline fail now, instead of beginning and being cut off. */
+  endWaits(): void {
+    for (const leave of this.waits) leave(new Fault('unavailable', 'The daemon is shutting down. Try again'));
   }
 
   /** The number of an owner's tasks that wait for a slot. */
@@ -110,12 +116,19 @@ export class WorkScheduler {
   }
 }
 
-function waitForSlot(queue: Queue, { waiting }: Share, { signal, isUrgent = false }: WorkOrder, limits: WorkLimits): Promise<void> {
+function waitForSlot(
+  queue: Queue,
+  { waiting }: Share,
+  { signal, isUrgent = false }: WorkOrder,
+  limits: WorkLimits,
+  waits: Set<(reason: Error) => void>,
+): Promise<void> {
   const { plural, waitingMax = Infinity, waitMs } = limits;
   if (waiting.length >= waitingMax) throw new Fault('too-many', `${waitingMax} of your ${plural} are waiting already. Try again later`);
   return new Promise((resolve, reject) => {
     const end = (): void => {
       clearTimeout(timer);
+      waits.delete(leave);
       signal?.removeEventListener('abort', abort);
     };
     const leave = (reason: Error): void => {
@@ -133,6 +146,7 @@ function waitForSlot(queue: Queue, { waiting }: Share, { signal, isUrgent = fals
       resolve();
     };
     const task = { isUrgent, start };
+    if (waitMs !== undefined) waits.add(leave);
     signal?.addEventListener('abort', abort, { once: true });
     waiting.splice(isUrgent ? waiting.findLastIndex((one) => one.isUrgent) + 1 : waiting.length, 0, task);
     // The number of slots may have been raised.

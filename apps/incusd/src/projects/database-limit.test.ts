@@ -36,7 +36,17 @@ test('a project that is over its limit starts, stops, shrinks and deletes, but d
 
   expect(await errorOf('POST', `${instance}/snapshots${query}`, { name: 's' })).toContain(TOO_LARGE);
   expect(await errorOf('PATCH', instance + query, { config: text(51_000) })).toContain(TOO_LARGE);
+  expect(await errorOf('PATCH', instance + query, { config: { 'security.protection.delete': 'false' } })).toBe('');
   for (const action of ['start', 'stop']) expect(await errorOf('PUT', `${instance}/state${query}`, { action, force: true })).toBe('');
   expect(await errorOf('PATCH', instance + query, { config: text(40_000) })).toBe('');
   expect(await errorOf('DELETE', instance + query)).toBe('');
+});
+
+test('a full default project does not refuse the objects of the server, and a network counts', async () => {
+  await slice.ok('PATCH', '/1.0/projects/default', { config: { 'limits.database': '100KiB' } });
+  const network = { name: 'large', config: { 'ipv4.address': 'none', 'ipv6.address': 'none', ...text(200_000) } };
+  expect(await errorOf('POST', '/1.0/networks', network)).toContain(TOO_LARGE);
+  expect((await slice.ask('GET', '/1.0/networks/large')).status).toBe(404);
+  await slice.ok('PATCH', '/1.0/projects/default', { config: { 'limits.database': '1B' } });
+  expect(await errorOf('POST', '/1.0/x-auth/groups', { name: 'admins' })).toBe('');
 });

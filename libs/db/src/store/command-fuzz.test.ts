@@ -39,7 +39,7 @@ async function realCommands(): Promise<Buffer[]> {
       const id = tx.nextId('profiles');
       await tx.manager.insert(profiles, { id, name: 'web', description: 'ünï', project_id: 1 });
       tx.run("INSERT INTO profiles_config (profile_id, key, value) VALUES (?, 'user.a', ?)", id, 'x');
-      tx.emit({ project: 'default', lifecycle: { action: 'profile-created', source: '/1.0/profiles/web' } });
+      tx.emit({ check: undefined, project: 'default', lifecycle: { action: 'profile-created', source: '/1.0/profiles/web' } });
     });
     await store?.transaction(async (tx) => {
       tx.get('SELECT * FROM profiles WHERE name = ?', 'web');

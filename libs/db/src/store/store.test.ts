@@ -53,7 +53,9 @@ test('watchers hear of each commit once, in order, with rows deleted by cascade'
   const id = await insert('web');
   const before = store.revision;
   store.watch((commit) => heard.push(commit));
-  await store.transaction(async (tx) => tx.emit({ project: '', lifecycle: { action: 'config-updated', source: '/1.0' } }));
+  await store.transaction(async (tx) =>
+    tx.emit({ check: undefined, project: '', lifecycle: { action: 'config-updated', source: '/1.0' } }),
+  );
   await store.transaction(async (tx) => {
     tx.run('INSERT INTO profiles_config (profile_id, key, value) VALUES (?, ?, ?)', id, 'user.a', '1');
   });

@@ -10,8 +10,8 @@ export type Revision = number;
 export interface AnnouncedEvent {
   readonly project: string;
   readonly lifecycle: EventLifecycle;
-  /** Every event of a request has it. It runs in the transaction that announces the event, and is not stored. @throws Fault, which rolls the transaction back */
-  readonly check?: (view: View) => void;
+  /** Undefined for the daemon's own work. It runs in the transaction that announces the event, and is not stored. @throws Fault, which rolls the transaction back */
+  readonly check: ((view: View) => void) | undefined;
 }
 
 /** An announced event on its way through the history, so that whoever hears of it later hears the same. */

@@ -7,6 +7,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { Restic } from '@incus/drivers/restic/restic.js';
 import { findRestic, type ResticProgram } from '@incus/drivers/restic/restic-program.js';
 import type { Caller } from '../../access/caller.js';
+import { requireRights } from '../../access/commit-rights.js';
 import { configuredProxies } from '../../config/outgoing-calls.js';
 import { Settings } from '../../config/settings.js';
 import { StoreOf } from '../../store.port.js';
@@ -52,6 +53,9 @@ export class ResticRunner {
 
   /** As {@link query}, for downloads and deletions. */
   transfer<T>(caller: Caller, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    return this.scheduler.run('repositoryTransfer', { owner: clientOf(caller), signal }, work);
+    return this.scheduler.run('repositoryTransfer', { owner: clientOf(caller), signal }, () => {
+      this.store.readNow((view) => requireRights(view, caller.requestor));
+      return work();
+    });
   }
 }

@@ -15,7 +15,8 @@ export function networkEvent(
     readonly context?: Readonly<Record<string, string>>;
   },
 ): AnnouncedEvent {
-  const { action, source, context, requestor } = lifecycleEvent(caller, options).lifecycle;
+  const event = lifecycleEvent(caller, options);
+  const { action, source, context, requestor } = event.lifecycle;
   const lifecycle = { action, source, ...(context === undefined ? {} : { context }), ...(requestor === undefined ? {} : { requestor }) };
-  return { project: options.project, lifecycle };
+  return { ...event, project: options.project, lifecycle };
 }

@@ -106,10 +106,12 @@ export class Exports {
   async removeNow(caller: Caller | undefined, kind: ExportKind, ownerId: number, name: string): Promise<void> {
     await this.files.exclusive(kind.key(ownerId), async () => {
       const { owner, backup } = await this.store.read((view) => current(view, kind, ownerId, name));
+      const event = exportEvent(caller, kind, 'deleted', owner, name);
+      this.store.readNow((view) => event.check?.(view));
       await this.files.remove(kind.place(owner), name);
       await this.store.transaction(async (tx) => {
         await kind.table.delete(tx, backup.id);
-        tx.emit(exportEvent(caller, kind, 'deleted', owner, name));
+        tx.emit({ ...event, check: undefined });
       });
     });
   }

@@ -4,6 +4,7 @@ import { EVERYDAY, Fault, faultFrom, invalid, messageOf } from '@incus/base/faul
 import type { BackupTarget } from '@incus/api/values/backup-target.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { requireRights } from '../../access/commit-rights.js';
 import { projectWeb } from '../../config/outgoing-calls.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import type { Operation, OperationShown } from '../../operations/operation.js';
@@ -107,6 +108,7 @@ export class StreamedExports {
     const current = (): O => this.store.readNow((view) => kind.owner(view, id));
     await this.files.exclusive(kind.key(id), async () => {
       signal.throwIfAborted();
+      this.store.readNow((view) => requireRights(view, caller.requestor));
       const owner = current();
       // Announced first: the data leaves the server even if the backup breaks off.
       this.events.lifecycle(exportEvent(caller, kind, 'retrieved', owner, '', context));

@@ -104,6 +104,7 @@ export class Migrations {
     if (dialled !== undefined)
       return this.operations.begin(caller, {
         ...spec,
+        isAwaited: true,
         run: (operation, signal) => run(() => MigrationLink.dial(dialled), operation, signal),
       });
     const sockets = new SecretSockets<LinkName>(isLive ? [...LINK_NAMES, STATE_LINK] : LINK_NAMES);

@@ -3,6 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { formatByteSizeIec, parseByteSize } from '@incus/api/values/units.js';
+import { schemaVersion } from '../../migrations/migrate.js';
 import type { CapturedChange } from '../../store/capture.js';
 import type { AnnouncedEvent, OutcomeCheck, View } from '../../store/store.types.js';
 import { findProject, type ProjectRecord } from '../projects/projects.repository.js';
@@ -10,6 +11,10 @@ import { findProject, type ProjectRecord } from '../projects/projects.repository
 const KIB = 1024;
 /** For a restricted project without the key. */
 const DEFAULT_BYTES = { base: 8192 * KIB, perInstance: 512 * KIB };
+/** Before it, nobody could raise that default. */
+const KEY_SCHEMA = 24;
+/** Scheduled snapshots, and small edits such as the removal of a protection, work up to this multiple of the limit. */
+const TOLERATED = { factor: 4, editBytes: 256 };
 /** For the numbers in a row, and its entries in indexes. */
 const ROW_BYTES = 32;
 /** A member measures a project again after it has added so much. */
@@ -18,7 +23,7 @@ const UNMEASURED_BYTES_MAX = 128 * KIB;
 /** Undefined: no limit. */
 export function databaseLimitOf(view: View, { id, config }: Pick<ProjectRecord, 'id' | 'config'>): number | undefined {
   if (config['limits.database']) return parseByteSize(config['limits.database']);
-  if (!isRestrictedProject(config)) return undefined;
+  if (!isRestrictedProject(config) || schemaVersion(view) < KEY_SCHEMA) return undefined;
   const instances = view.get<{ count: number }>('SELECT count(*) AS count FROM instances WHERE project_id = ?', id)?.count ?? 0;
   return DEFAULT_BYTES.base + instances * DEFAULT_BYTES.perInstance;
 }
@@ -52,22 +57,29 @@ const isRelocation = ({ table, before, after }: CapturedChange): boolean =>
 const changesProject = ({ before, after }: CapturedChange): boolean =>
   before !== undefined && after !== undefined && before['project_id'] !== after['project_id'];
 
+const OF_A_PROJECT = /^(instance|profile|image|network(?!-integration)|storage-(volume|bucket))(-.+)?-(created|updated)$/;
+
 /** Starts, stops and deletions are never refused, nor what the daemon writes about an object by itself. */
 const mayGrow = ({ check, lifecycle: { action } }: AnnouncedEvent): boolean =>
-  action.endsWith('-created') || (action.endsWith('-updated') && check !== undefined && !action.startsWith('project-'));
+  OF_A_PROJECT.test(action) && (check !== undefined || action.endsWith('-created'));
+
+/** @returns Infinity if the rows were not added by this transaction. A network has them before its event. */
+function growthOf(changes: readonly CapturedChange[], actions: readonly string[]): number {
+  if (changes.some(changesProject) || actions.includes('network-created')) return Infinity;
+  return changes.some(isRelocation) ? 0 : changes.reduce((sum, { before, after }) => sum + bytesOf(after) - bytesOf(before), 0);
+}
 
 /** Refuses a transaction that adds rows to a project beyond its limit. Each member may pass that by 128 KiB. */
 export function limitProjectRows(): OutcomeCheck {
   const allowances = new Map<number, { readonly limit: number; readonly bytes: number }>();
-  return (view, changes, events) => {
-    for (const name of new Set(events.filter(mayGrow).map(({ project }) => project))) {
+  return (view, changes, announced) => {
+    const events = announced.filter(mayGrow);
+    const actions = events.map(({ lifecycle }) => lifecycle.action);
+    for (const name of new Set(events.map(({ project }) => project))) {
       const project = findProject(view, name);
       const limit = project && databaseLimitOf(view, project);
-      if (project === undefined || limit === undefined) continue;
-      const hasArrived = changes.some(changesProject);
-      if (!hasArrived && changes.some(isRelocation)) continue;
-      const growth = hasArrived ? Infinity : changes.reduce((sum, { before, after }) => sum + bytesOf(after) - bytesOf(before), 0);
-      if (growth <= 0) continue;
+      const growth = limit === undefined ? 0 : growthOf(changes, actions);
+      if (project === undefined || limit === undefined || growth <= 0) continue;
       const known = allowances.get(project.id);
       if (known !== undefined && limit >= known.limit && growth <= known.bytes) {
         allowances.set(project.id, { ...known, bytes: known.bytes - growth });
@@ -75,7 +87,9 @@ export function limitProjectRows(): OutcomeCheck {
       }
       const used = databaseBytesOf(view, project.id);
       allowances.set(project.id, { limit, bytes: Math.min(limit - used, UNMEASURED_BYTES_MAX) });
-      if (used > limit)
+      const isSmallEdit = growth <= TOLERATED.editBytes && actions.every((action) => action.endsWith('-updated'));
+      const isTolerated = isSmallEdit || events.every(({ check }) => check === undefined);
+      if (used > limit * (isTolerated ? TOLERATED.factor : 1))
         throw invalid(
           `Project ${quote(name)} would take ${formatByteSizeIec(used, 1)} of the database, and its limit is ${formatByteSizeIec(limit, 1)}. Delete snapshots or large configuration, or raise "limits.database"`,
         );
