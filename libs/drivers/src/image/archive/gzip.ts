@@ -2,13 +2,14 @@ import { availableParallelism } from 'node:os';
 import { promisify } from 'node:util';
 import * as zlib from 'node:zlib';
 import { type Checksum, makeCrc32 } from '@incus/base/crc32.js';
+import { Locks } from '@incus/base/locks.js';
 
 /** Large enough that the ends cost nothing, small enough that Node's threads serve others in between: some 20 ms each. */
 const BLOCK_BYTES = 1024 * 1024;
 /** The size of the DEFLATE window. */
 const WINDOW_BYTES = 32 * 1024;
-/** Node has four threads, which file I/O also needs. */
-const THREADS_MAX = 3;
+/** For all streams together. Node has four threads, and the file I/O of all other requests waits while none is free. */
+const THREADS = Math.min(availableParallelism(), 3);
 /** RFC 1952: deflated, no name, no time, made on Unix. Without a time the same content gives the same bytes. */
 const HEADER = Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3]);
 /** An empty block that says it is the last. */
@@ -17,6 +18,8 @@ const LAST_BLOCK = Buffer.from([3, 0]);
 /** Node has it since 20.15 and 22.2. */
 const crc32 = (zlib as { readonly crc32?: Checksum }).crc32 ?? makeCrc32(0xedb88320);
 const deflate = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.deflateRaw);
+const lanes = new Locks();
+let blocksBegun = 0;
 
 /**
  * Packs a stream as `gzip -n` does, into one ordinary member, on several CPUs: blocks are deflated side by side, each
@@ -26,7 +29,6 @@ const deflate = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.deflateRaw);
  * @param level 1 to 9
  */
 export async function* gzip(source: AsyncIterable<Buffer>, level: number): AsyncGenerator<Buffer> {
-  const threads = Math.min(availableParallelism(), THREADS_MAX);
   const working: Promise<Buffer>[] = [];
   let window: Buffer | undefined;
   let [checksum, bytes] = [0, 0];
@@ -37,12 +39,13 @@ export async function* gzip(source: AsyncIterable<Buffer>, level: number): Async
     const dictionary = window === undefined ? {} : { dictionary: window };
     // Room for a block that does not get smaller: it comes out in one piece.
     const chunkSize = BLOCK_BYTES + WINDOW_BYTES;
-    const packed = deflate(block, { level, chunkSize, finishFlush: zlib.constants.Z_SYNC_FLUSH, ...dictionary });
+    const options = { level, chunkSize, finishFlush: zlib.constants.Z_SYNC_FLUSH, ...dictionary };
+    const packed = lanes.run(String(blocksBegun++ % THREADS), () => deflate(block, options));
     // Seen where it is awaited.
     packed.catch(() => undefined);
     working.push(packed);
     window = block.subarray(-WINDOW_BYTES);
-    if (working.length > threads) yield await next(working);
+    if (working.length > THREADS) yield await next(working);
   }
   while (working.length > 0) yield await next(working);
   const trailer = Buffer.alloc(8);
