@@ -59,7 +59,7 @@ export class ImageSourceService implements ImageSource {
     const [place, name] = [placeOf(source), nameOf(source)];
     const server = isNewest ? this.store.readNow((view) => withStoredLogin(view, caller.project, { ...place, alias: name })) : place.server;
     const wanted = { place: { ...place, server }, name, type, public: false, autoUpdate, forInstance: true, isNewest };
-    const { image, isNew } = await this.downloads.obtain(caller, wanted, operation, signal);
+    const { image, isNew } = await this.downloads.obtain(caller, { ...wanted, chargedTo: caller.project }, operation, signal);
     // Any server can answer with the fingerprint of a private image of this project, which is then used without a download.
     if (!isNew && !image.public && image.origin === undefined)
       this.store.readNow((view) => demandUse(view, caller, 'image', caller.project, image.fingerprint));

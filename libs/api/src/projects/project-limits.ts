@@ -1,4 +1,4 @@
-import { type Fault, invalid, messageOf } from '@incus/base/fault.js';
+import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import { isCpuTopology } from '../values/cpu-topology.js';
@@ -260,7 +260,12 @@ export function diskBytesLeft(contents: ProjectContents): number | undefined {
   return limit < 0 ? undefined : Math.max(0, limit - total(contents, 'limits.disk', 'skip'));
 }
 
+/** In the `detail` of a Fault: `limits.disk` leaves too little for a file. */
+export const NO_ROOM = { lacksRoom: true } as const;
+
 export const noRoomForFiles = (project: ProjectContents['project'], bytesLeft: number): Fault =>
-  invalid(
+  new Fault(
+    'invalid',
     `${reachedText(project, 'limits.disk')}: the files need more than the ${formatByteSizeIec(bytesLeft, 1)} that are left. Delete images or backups, or raise the limit`,
+    NO_ROOM,
   );

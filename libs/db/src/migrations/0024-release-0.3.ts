@@ -36,6 +36,10 @@ export const migration: Migration = {
   INSERT INTO projects_upgrade_names (project_id, name) SELECT id, name FROM projects WHERE name <> 'default' ORDER BY id;
   CREATE TABLE auth_former_users (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, departures INTEGER NOT NULL,
     UNIQUE (name));
+  CREATE TABLE images_charges (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, image_id INTEGER NOT NULL, project_id INTEGER NOT NULL,
+    UNIQUE (image_id), FOREIGN KEY (image_id) REFERENCES images (id) ON DELETE CASCADE,
+    FOREIGN KEY (project_id) REFERENCES projects (id) ON DELETE CASCADE);
+  CREATE INDEX images_charges_project_id_idx ON images_charges (project_id);
   CREATE TABLE notification_targets (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, type TEXT NOT NULL,
     description TEXT NOT NULL, config TEXT NOT NULL, secrets TEXT NOT NULL, reported TEXT NOT NULL, revision INTEGER NOT NULL,
     error TEXT NOT NULL, UNIQUE (name));

@@ -28,6 +28,7 @@ const STAYS = [
   'backup_series',
   'certificates_projects',
   'certificates_tokens_projects',
+  'images_charges',
   'instances_failovers',
   'instances_moves',
   'lease_exemptions',

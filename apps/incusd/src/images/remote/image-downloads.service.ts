@@ -1,5 +1,6 @@
 import { unescape } from 'node:querystring';
 import { Inject, Injectable } from '@nestjs/common';
+import { NO_ROOM } from '@incus/api/projects/project-limits.js';
 import { unverifiedDownloadsAllowed } from '@incus/api/projects/project-restrictions.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
@@ -54,6 +55,8 @@ export interface WantedImage {
   readonly isNewest?: boolean | undefined;
   /** Updates a cached image, which nobody has asked for either. */
   readonly isCacheUpdate?: boolean;
+  /** The project that a new cached image counts for, beside the one that has it. */
+  readonly chargedTo?: string | undefined;
 }
 
 export interface DownloadedImage {
@@ -200,6 +203,7 @@ export class ImageDownloads {
           profiles: undefined,
           origin,
           cached: wanted.forInstance,
+          chargedTo: wanted.chargedTo,
           lastUsedAt: wanted.forInstance ? uploadedAt : undefined,
         });
         announce(tx, actor, 'image-created', fingerprint, { type: offered.type });
@@ -220,13 +224,14 @@ export class ImageDownloads {
     const origin = originOf(wanted, expected);
     // A foreign disk gets a different one.
     let fingerprint = expected;
-    const room = this.intake.claim(actor);
+    const room = this.intake.claim({ project: wanted.chargedTo ?? actor.project });
     const receive = async (): Promise<ReceivedImage> => {
       const { bytesLeft = Infinity } = room;
       if (info !== undefined && info.size > bytesLeft)
         throw new Fault(
           'forbidden',
           `Remote image with size ${info.size} exceeds allowed bugdget of ${bytesLeft}, which limits.disk leaves`,
+          NO_ROOM,
         );
       operation?.allowCancel(true);
       return server.receive(expected, { stagingFolder: this.files.folder, onProgress: downloadProgress(operation), signal, room });
@@ -257,6 +262,7 @@ export class ImageDownloads {
         // An OCI image of a stock server that follows no alias: only its origin lets the next request find it here.
         origin: origin ?? (differs ? sourceAt({ ...wanted.place, protocol: 'incus' }, expected) : undefined),
         cached: wanted.forInstance,
+        chargedTo: wanted.chargedTo,
         lastUsedAt,
         aliases: [],
         claim: room,

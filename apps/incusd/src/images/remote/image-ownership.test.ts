@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { insertProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { roomForFiles } from '@incus/db/repositories/admission/stored-files.js';
+import { getProject, insertProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { archive, ImagesSlice, METADATA, sha256, unified } from '../../../../../test/fixtures/images-slice.js';
 import { StreamTree } from '../../../../../test/fixtures/stream-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
@@ -118,4 +119,46 @@ test('a stalled download of one project delays no other project, with or without
   for (const project of ['two', 'default']) expect((await launch(project, official())).fingerprint).toBe(sha256(OFFICIAL));
   cancel.abort();
   await expect(slow).rejects.toThrow('abort');
+});
+
+describe('what a launch caches in default', () => {
+  const [A, B, C] = ['a', 'b', 'c'].map((letter) => unified(letter.repeat(100_000))) as [Buffer, Buffer, Buffer];
+  const room = (): number | undefined => slice.store.readNow((view) => roomForFiles(view, getProject(view, 'limited').id));
+  const limit = (bytes: number): Promise<unknown> =>
+    slice.store.transaction((tx) =>
+      insertProject(tx, 'limited', { description: '', config: { 'features.images': 'false', 'limits.disk': String(bytes) } }),
+    );
+  const refresh = async (image: Buffer): Promise<string> =>
+    (await slice.outcome(await slice.ask('POST', `/1.0/images/${sha256(image)}/refresh`))).err;
+
+  test('counts for the project of the launch, with or without an instance, until it is deleted or copied', async () => {
+    await limit(2 * A.length + 1);
+    for (const image of [A, B, C]) await publish(image);
+    const exact = (image: Buffer): object => ({ ...official(), alias: '', fingerprint: sha256(image) });
+    for (const image of [A, B]) await launch('limited', exact(image));
+    await expect(launch('limited', exact(C))).rejects.toThrow('limits.disk');
+    // Nor without a download.
+    await copy('one', exact(C));
+    await expect(launch('limited', exact(C))).rejects.toThrow('limits.disk');
+    await launch('sharing', exact(C));
+    await launch('limited', exact(C));
+    expect(room()).toBe(1);
+    await slice.outcome(await slice.ask('DELETE', `/1.0/images/${sha256(A)}`));
+    expect(room()).toBe(A.length + 1);
+    mirror.offer({ '20240101': { metadata: B } });
+    await copy('default', mirrored());
+    expect(room()).toBe(2 * A.length + 1);
+  });
+
+  test('counts there after an update too, and is deleted if the update does not fit', async () => {
+    await limit(2 * A.length);
+    await publish(A);
+    await launch('limited', official());
+    await publish(B);
+    expect([await refresh(A), room()]).toEqual(['', A.length]);
+    const large = unified('l'.repeat(150_000));
+    await publish(large);
+    expect([await refresh(B), room()]).toEqual([expect.stringContaining('"limited" has no room'), 2 * A.length]);
+    expect((await launch('sharing', official())).fingerprint).toBe(sha256(large));
+  });
 });

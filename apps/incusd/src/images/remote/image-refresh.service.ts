@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
+import { chargedProjectOf } from '@incus/db/repositories/images/image-charges.repository.js';
 import {
   deleteImage,
   findImage,
@@ -27,7 +28,8 @@ const FETCH_MS = 30 * 60_000;
 /**
  * Replaces an image by the one that its alias now names at its origin.
  *
- * The new image takes the old one's place in one transaction. Until then, and when anything goes wrong, the old one stays.
+ * The new image takes the old one's place in one transaction. Until then, and when anything goes wrong, the old one stays,
+ * unless it is a cached one whose project lacks the room.
  */
 @Injectable()
 export class ImageRefreshService {
@@ -77,8 +79,14 @@ export class ImageRefreshService {
         autoUpdate: true,
         forInstance: false,
         isCacheUpdate: old.cached,
+        chargedTo: this.store.readNow((view) => chargedProjectOf(view, old.id)),
       };
-      const { image, isNew } = await this.downloads.obtain(actor, wanted, operation, signal);
+      const { image, isNew } = await this.downloads.obtain(actor, wanted, operation, signal).catch(async (error: unknown) => {
+        // A full project must not keep the others on an old image. The next launch downloads it for its own project.
+        if (wanted.chargedTo === undefined || !(error instanceof Fault) || error.detail['lacksRoom'] !== true) throw error;
+        await this.removal.remove(actor, fingerprint);
+        throw faultFrom(`The cached image was deleted, because project "${wanted.chargedTo}" has no room for its update`, error);
+      });
       if (image.fingerprint === fingerprint) return false;
       const before = new Set(this.store.readNow((view) => membersOfImage(view, fingerprint)));
       await this.store.transaction(async (tx) => {

@@ -6,6 +6,7 @@ import { configJson, parseConfig } from '../core/config-rows.js';
 import { admitFiles } from '../admission/stored-files.js';
 import { effectiveProject, getProject } from '../projects/projects.repository.js';
 import { refuseWitness } from '../cluster/witnesses.js';
+import { chargeImage, dropImageCharge } from './image-charges.repository.js';
 
 /** Numbers of image types in the `type` column: those of instances. */
 const TYPES = ['container', 'virtual-machine'] as const;
@@ -252,6 +253,8 @@ export interface NewImage {
   readonly origin?: ImageOrigin | undefined;
   /** Downloaded for an instance: it goes when nobody used it for long. */
   readonly cached?: boolean;
+  /** The project whose launch has asked for it. It counts there too, if that project uses the images of `default`. */
+  readonly chargedTo?: string | undefined;
   readonly lastUsedAt?: string | undefined;
 }
 
@@ -260,6 +263,8 @@ export async function insertImage(tx: Tx, image: NewImage): Promise<number> {
   const owner = getProject(tx, effectiveProject(tx, image.project, 'images'));
   if (findImage(tx, owner.name, image.fingerprint) !== undefined) throw conflict('Image with same fingerprint already exists');
   admitFiles(tx, owner.name, image.sizeBytes);
+  const charged = image.chargedTo === undefined || image.chargedTo === owner.name ? undefined : getProject(tx, image.chargedTo);
+  if (charged !== undefined) admitFiles(tx, charged.name, image.sizeBytes);
   const id = tx.nextId('images');
   await tx.manager.insert(images, {
     id,
@@ -277,6 +282,7 @@ export async function insertImage(tx: Tx, image: NewImage): Promise<number> {
     project_id: owner.id,
     type: TYPES.indexOf(image.type),
   });
+  if (charged !== undefined) chargeImage(tx, id, charged.id);
   replaceProperties(tx, id, image.properties);
   replaceProfiles(tx, id, image.project, image.profiles ?? ['default']);
   if (owner.name === 'default') addSharingProfiles(tx, id);
@@ -339,6 +345,7 @@ export async function redescribeImage(
     },
   );
   replaceProperties(tx, id, image.properties);
+  dropImageCharge(tx, id);
   tx.run('DELETE FROM images_source WHERE image_id = ?', id);
   if (image.origin !== undefined) await insertOrigin(tx, id, image.origin);
 }
@@ -360,6 +367,7 @@ export async function inheritImage(tx: Tx, from: ImageRecord, toId: number): Pro
     if (!kept.delete(profile)) tx.run('DELETE FROM images_profiles WHERE image_id = ? AND profile_id = ?', toId, profile);
   for (const profile of kept) tx.run('INSERT INTO images_profiles (image_id, profile_id) VALUES (?, ?)', toId, profile);
   await tx.manager.update(images, { id: toId }, { cached: from.cached ? 1 : 0, last_use_date: from.lastUsedAt ?? null });
+  if (!from.cached) dropImageCharge(tx, toId);
 }
 
 const profilesOf = (view: View, imageId: number): number[] =>

@@ -6,6 +6,7 @@ import { instanceRows } from '../instances/instance-rows.js';
 import { getProject, type ProjectRecord } from './projects.repository.js';
 import type { JudgedInstance } from '../admission/judged.js';
 import { listBuckets } from '../storage/storage-bucket-rows.js';
+import { chargedBytesOf } from '../images/image-charges.repository.js';
 import { exportBytesOf } from '../storage/exports.repository.js';
 
 /** Numbers of types, as in the `type` columns of instances and volumes. */
@@ -44,7 +45,8 @@ export function contentsOf(view: View, project: ProjectRecord): ProjectContents 
 
 /** Each project that has an image counts it in full: the others can delete theirs. */
 const imageBytesOf = (view: View, projectId: number): number =>
-  view.get<{ bytes: number | null }>('SELECT SUM(size) AS bytes FROM images WHERE project_id = ?', projectId)?.bytes ?? 0;
+  (view.get<{ bytes: number | null }>('SELECT SUM(size) AS bytes FROM images WHERE project_id = ?', projectId)?.bytes ?? 0) +
+  chargedBytesOf(view, projectId);
 
 function profileRows(view: View, where: string, id: number): CountedProfile[] {
   const rows = view.all<{ name: string; config: string; devices: string }>(
