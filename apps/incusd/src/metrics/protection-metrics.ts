@@ -3,7 +3,7 @@ import type { Protection } from '@incus/api/cluster/protection.js';
 import { within } from '../deadline.js';
 import { Log } from '../log.js';
 import { Loop } from '../loop.js';
-import { ProtectionService } from '../protection/protection.service.js';
+import { ProtectionService, type RecentProtection } from '../protection/protection.service.js';
 import { gaugeText, type Sample } from './exposition.js';
 
 const KEPT_MS = 30_000;
@@ -49,27 +49,43 @@ export function protectionSeries(objects: readonly Protection[]): string {
   ].join('');
 }
 
+/** The result of a dry run, which is repeated when it is old. */
+class KeptDryRun {
+  private objects: readonly Protection[] = [];
+  private dueMs = 0;
+  private readonly runs: Loop;
+
+  constructor(run: () => Promise<RecentProtection>, log: Log) {
+    this.runs = new Loop(
+      async () => (this.objects = (await run()).objects),
+      (err) => log.warn({ err }, 'could not compute the metrics of protection'),
+    );
+  }
+
+  async read(): Promise<readonly Protection[]> {
+    if (this.dueMs <= performance.now()) {
+      this.dueMs = performance.now() + KEPT_MS;
+      await within(WAIT_MS, this.runs.now());
+    }
+    return this.objects;
+  }
+}
+
 /** The series of `incus protection list` for the whole cluster. Only one member serves them. */
 @Injectable()
 export class ProtectionMetrics {
-  private objects: readonly Protection[] = [];
-  private dueMs = 0;
-  private readonly dryRuns = new Loop(
-    async () => (this.objects = (await this.protection.recent()).objects),
-    (err) => this.log.warn({ err }, 'could not compute the metrics of protection'),
-  );
+  private readonly withHosts: KeptDryRun;
+  /** A tenant chooses the paths of its devices, and must not learn whether a member has them. */
+  private readonly withoutHosts: KeptDryRun;
 
-  constructor(
-    @Inject(ProtectionService) private readonly protection: ProtectionService,
-    @Log private readonly log: Log,
-  ) {}
+  constructor(@Inject(ProtectionService) protection: ProtectionService, @Log log: Log) {
+    this.withHosts = new KeptDryRun(() => protection.recent(true), log);
+    this.withoutHosts = new KeptDryRun(() => protection.recent(false), log);
+  }
 
   /** @param allowed The projects of a restricted caller. */
   async text(allowed: ReadonlySet<string> | undefined): Promise<string> {
-    if (this.dueMs <= performance.now()) {
-      this.dueMs = performance.now() + KEPT_MS;
-      await within(WAIT_MS, this.dryRuns.now());
-    }
-    return protectionSeries(this.objects.filter(({ project }) => allowed?.has(project) ?? true));
+    if (allowed === undefined) return protectionSeries(await this.withHosts.read());
+    return protectionSeries((await this.withoutHosts.read()).filter(({ project }) => allowed.has(project)));
   }
 }

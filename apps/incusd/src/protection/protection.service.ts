@@ -72,14 +72,14 @@ export class ProtectionService {
     });
   }
 
-  /** Needs no quorum. Without healing and repositories it does next to nothing. */
-  async recent(): Promise<RecentProtection> {
+  /** Needs no quorum. Without healing and repositories it does next to nothing. @param seesHosts See {@link FailoverOutlook.all}. */
+  async recent(seesHosts = true): Promise<RecentProtection> {
     const [hasHealing, repositories] = this.store.readNow((view) => [hasLeases(view), listBackupRepositories(view)] as const);
     if (!hasHealing && repositories.length === 0) return { objects: [], repositories: [] };
     if (repositories.length > 0 && (this.kept?.untilMs ?? 0) <= performance.now())
       await within(WAIT_MS, (this.running ??= this.listings.now().finally(() => (this.running = undefined))));
     const outlook = repositories.length === 0 ? undefined : this.kept?.outlook;
-    const failovers = hasHealing ? await this.failovers.all() : new Map();
+    const failovers = hasHealing ? await this.failovers.all(seesHosts) : new Map();
     return {
       objects: this.store.readNow((view) => protectionRows(view, this.thisMember.isClustered, failovers, outlook)),
       repositories: (outlook?.repositories ?? []).filter(({ name }) => repositories.some((one) => one.name === name)),
