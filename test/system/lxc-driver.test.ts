@@ -197,6 +197,12 @@ when('containers on LXC', () => {
       expect(existsSync(join(folder, 'robbed'))).toBe(true);
     });
 
+    test('the environment of a container reaches its init, and no program on the host', async () => {
+      const { pid } = await start(specOf('environment', { init: { environment: { TMPDIR: '/of-the-tenant' } } }));
+      expect(readFileSync(`/proc/${pid}/environ`, 'utf8')).toContain('TMPDIR=/of-the-tenant');
+      expect(readFileSync(`/proc/${monitorOf(pid)}/environ`, 'utf8')).not.toContain('of-the-tenant');
+    });
+
     test('a start that is aborted leaves nothing running', async () => {
       const spec = specOf('life');
       const abort = new AbortController();

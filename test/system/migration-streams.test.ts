@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { execFileSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,6 +23,12 @@ const made = (name: string): string => {
   mkdirSync(join(folder, name));
   return join(folder, name);
 };
+
+/** The unix sockets of this network namespace that accept connections. */
+const listeningSockets = (): string[] =>
+  readFileSync('/proc/net/unix', 'utf8')
+    .split('\n')
+    .filter((line) => line.split(' ')[3] === '00010000');
 
 describe('rsync at both ends', () => {
   test('brings a tree with owners, modes, times, attributes, holes and nodes; then only what changed', async () => {
@@ -81,6 +88,17 @@ describe('rsync at both ends', () => {
     near.output().end('this is no rsync\n'.repeat(100));
     near.input().resume();
     await expect(receiveByRsync(SIDECAR, target, far, common)).rejects.toThrow(/Rsync receive failed/);
+  });
+
+  test('the sender waits for its peer without a socket that others could connect to', async () => {
+    const [near, far] = channelPair();
+    const abort = new AbortController();
+    const before = listeningSockets();
+    const sent = sendByRsync(SIDECAR, made('source'), near, { ...sending, signal: abort.signal }).catch(() => 'ended');
+    await once(far.input(), 'data');
+    const added = listeningSockets().filter((socket) => !before.includes(socket));
+    abort.abort(new Error('cancelled'));
+    expect([added, await sent]).toEqual([[], 'ended']);
   });
 
   test('ends when it is told to', async () => {

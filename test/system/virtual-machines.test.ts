@@ -138,6 +138,12 @@ describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('virtual machin
     await expect(driver.start(spec, never)).rejects.toThrow('already running');
   });
 
+  test('no log holds the commands of the monitor', async () => {
+    const logs = await driver.logFiles(spec);
+    expect([...logs.keys()]).toContain('qemu.log');
+    expect([...logs].filter(([name, path]) => name.includes('qmp') || readFileSync(path, 'latin1').includes('"execute"'))).toEqual([]);
+  });
+
   test('the console types into the guest, which finds the hardware of Incus', async () => {
     const line = new SerialLine(await driver.openConsole(spec));
     expect(await line.run('cat /sys/class/dmi/id/sys_vendor /sys/class/dmi/id/product_name')).toBe('Linux Containers\nIncus');

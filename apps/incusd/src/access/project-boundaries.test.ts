@@ -1,5 +1,7 @@
+import { Agent } from 'node:https';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
+import { DISK_LIST } from '@incus/drivers/image/foreign/further-disks.js';
+import { DaemonSlice, type TlsClient } from '../../../../test/fixtures/daemon-slice.js';
 import { archive, METADATA, sha256 } from '../../../../test/fixtures/images-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
 import { until } from '../../../../test/fixtures/until.js';
@@ -42,6 +44,25 @@ test('a tenant creates nothing in the default project through a project that inh
   for (const path of ['/1.0/images', VOLUMES])
     expect(await tenant.errorOf('POST', `${path}?project=inherits`, IMAGE, BINARY)).toBe(NOT_DEFAULT);
   expect(await tenant.errorOf('POST', '/1.0/images?project=inherits', { source: { type: 'instance', name: 'mine' } })).toBe(NOT_DEFAULT);
+});
+
+test('the additional disks of an OVA become no volumes of the default project for a tenant that inherits them', async () => {
+  const config = { 'features.images': 'true', 'features.storage.volumes': 'false' };
+  await slice.ok('POST', '/1.0/projects', { name: 'imports', config });
+  const tenant = await tenantOf('imports', 'imports');
+  // What the import of an OVA with an empty second disk stores.
+  const metadata = archive({ [DISK_LIST]: '[1048576]', 'metadata.yaml': METADATA }).toString('latin1');
+  const part = (name: string, content: string): string =>
+    `--part\r\nContent-Disposition: form-data; name="${name}"; filename="${name}"\r\n\r\n${content}\r\n`;
+  const body = Buffer.from(`${part('metadata', metadata)}${part('rootfs.img', 'disk')}--part--\r\n`, 'latin1');
+  const headers = { 'content-type': 'multipart/form-data; boundary=part', 'x-incus-aliases': 'alias=ova' };
+  expect(await tenant.errorOf('POST', '/1.0/images?project=imports', body, headers)).toBe('');
+  const post = { ...EMPTY, name: 'vm', type: 'virtual-machine', source: { type: 'image', alias: 'ova' } };
+  const before = await slice.ok<string[]>('GET', VOLUMES);
+  expect(await tenant.errorOf('POST', '/1.0/instances?project=imports', post)).toContain(`disk 2 of the image: ${NOT_DEFAULT}`);
+  expect([await slice.ok('GET', VOLUMES), await slice.ok('GET', '/1.0/instances?project=imports')]).toEqual([before, []]);
+  await done('POST', '/1.0/instances?project=imports', post);
+  expect(await slice.ok('GET', VOLUMES)).toContain(`${VOLUMES}/vm-disk2`);
 });
 
 test('a tenant moves no volume into the default project through a project that inherits from it', async () => {
@@ -98,4 +119,17 @@ test('a viewer of the server changes nothing, and reads no files, consoles, back
     ['DELETE', instance] as const,
   ];
   for (const [method, path] of requests) expect([method, path, (await viewer.ask(method, path)).status]).toEqual([method, path, 403]);
+});
+
+test('only the first certificate of a chain identifies the client', async () => {
+  const [admin, tenant] = [await RoleHolder.trusted(slice, 'chained'), await tenantOf('chains', 'own')];
+  const seenAs = async ({ certificate }: TlsClient): Promise<unknown[]> => {
+    const cert = `${certificate.certificate}\n${admin.client.certificate.certificate}`;
+    const client = { certificate, agent: new Agent({ cert, key: certificate.key, rejectUnauthorized: false }) };
+    const { auth } = (await slice.askTls(client, 'GET', '/1.0')).metadata;
+    return [auth, (await slice.askTls(client, 'GET', '/1.0/instances/same')).status];
+  };
+  expect(await seenAs(await slice.client('stranger'))).toEqual(['untrusted', 403]);
+  expect(await seenAs(tenant.client)).toEqual(['trusted', 403]);
+  expect(await seenAs(admin.client)).toEqual(['trusted', 200]);
 });

@@ -9,6 +9,7 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { WebSocket } from 'ws';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
+import { sha256, unified } from '../../../../test/fixtures/images-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 
@@ -220,6 +221,17 @@ test('images that the host gives to everybody, or downloaded itself, may be had 
   for await (const chunk of await start(path)) sum.update(chunk as Buffer);
   expect(sum.digest('hex')).toBe(fingerprint);
   expect(await ask(`/1.0/images/${fingerprint.slice(0, 12)}/export`)).toMatchObject({ status: 404 });
+});
+
+test('an instance cannot choose the project of an image', async () => {
+  await slice.ok('POST', '/1.0/projects', { name: 'theirs' });
+  const image = unified('theirs');
+  await done(slice.ask('POST', '/1.0/images?project=theirs', image, { 'content-type': 'application/octet-stream' }));
+  await slice.ok('PATCH', '/1.0/instances/mine', { config: { 'security.guestapi.images': 'true' } });
+  for (const isPublic of [false, true]) {
+    await slice.ok('PATCH', `/1.0/images/${sha256(image)}?project=theirs`, { public: isPublic });
+    expect(await ask(`/1.0/images/${sha256(image)}/export?project=theirs`)).toMatchObject({ status: 404 });
+  }
 });
 
 test('an instance has its allowance of connections and changes, others have theirs', async () => {

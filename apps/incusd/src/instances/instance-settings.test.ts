@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
-import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { ContainerSpec, InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { InstanceRuntime } from './core/instance-runtime.js';
@@ -96,6 +96,30 @@ test('server keys reach the drivers: an own lxcfs for containers, the CA for TPM
   expect([await create('s1', { start: true }), await create('s2', vm)]).toEqual(['', '']);
   expect([specOf('s1'), specOf('s2')]).toMatchObject([{ hasOwnLxcfs: true }, { tpmAuthority: { certificate, key } }]);
   expect((await shown('s2')).config).not.toHaveProperty(['volatile.apply_nvram']);
+});
+
+test('a container has its ID map after a rebuild, whatever its volatile keys say', async () => {
+  expect(await create('mapped', { start: true, config: { 'security.idmap.isolated': 'true' } })).toBe('');
+  const { idmap } = specOf('mapped') as ContainerSpec;
+  expect(idmap.filter(({ containerId, hostId }) => containerId === 0 && hostId > 0)).not.toEqual([]);
+  expect(await power('mapped', 'stop')).toBe('');
+  expect(await errorOf('POST', '/1.0/instances/mapped/rebuild', { source: { type: 'none' } })).toBe('');
+  expect(await set('mapped', { 'volatile.idmap.next': '[]', 'volatile.idmap.current': '[]' })).toBe('');
+  expect(await power('mapped', 'start')).toBe('');
+  expect(specOf('mapped')).toMatchObject({ privileged: false, idmap });
+});
+
+test('the overrides of a copy are judged by the restrictions, and change nothing in its source', async () => {
+  await slice.ok('POST', '/1.0/projects', { name: 'strict', config: { restricted: 'true' } });
+  await slice.ok('PUT', '/1.0/profiles/default?project=strict', { devices: { root: { type: 'disk', path: '/', pool: 'pool' } } });
+  expect(await create('source', {}, '?project=strict')).toBe('');
+  const before = await shown('source?project=strict');
+  const source = { type: 'copy', source: 'source' };
+  const overrides = [{ config: { 'security.privileged': 'true' } }, { devices: { host: { type: 'disk', source: '/', path: '/host' } } }];
+  for (const override of overrides)
+    expect(await create('copy', { source, ...override }, '?project=strict')).toContain('Failed checking if instance creation allowed');
+  expect(await create('copy', { source, config: { 'user.a': 'b' } }, '?project=strict')).toBe('');
+  expect(await shown('source?project=strict')).toEqual(before);
 });
 
 describe('instance types', () => {

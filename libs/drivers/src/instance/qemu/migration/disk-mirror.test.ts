@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { PassThrough } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { expect, test } from '@jest/globals';
 import type { LiveConnect, LiveOrder } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -24,3 +25,18 @@ test('a target that dies between its greeting and the connection of QEMU does no
   const connectToTarget = (async () => target) as unknown as LiveConnect;
   await expect(mirrors.begin({} as VmSpec, connectToTarget, { disks: ['root'] } as unknown as LiveOrder)).rejects.toThrow('end-of-file');
 }, 20_000);
+
+test.each([
+  ['QEMU is served', process.pid, 'served'],
+  ['a different process is turned away', process.ppid, ''],
+])('at the socket of a mirror, %s', async (_, qemuPid, expected) => {
+  let heard: string | undefined;
+  const run = async (command: string, options?: { file: { server: { path: string } } }): Promise<unknown> => {
+    if (command !== 'blockdev-add') return [{ 'node-name': nodeName('root'), image: { 'virtual-size': 512 } }];
+    heard = await text(connect(`\0${options?.file.server.path}`));
+    throw new Error('enough');
+  };
+  const mirrors = new DiskMirrors({ run } as unknown as QmpClient, qemuPid);
+  await expect(mirrors.mirror('root', (socket) => socket.end('served'), {} as LiveOrder)).rejects.toThrow('enough');
+  expect(heard).toBe(expected);
+});
