@@ -6,6 +6,7 @@ import { Agent, request as httpsRequest } from 'node:https';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { StorageBucketFull, StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
+import { sandbox } from '@incus/drivers/host/programs/process.js';
 import { type Answer, DaemonSlice, freePort } from '../../../../test/fixtures/daemon-slice.js';
 import { archive } from '../../../../test/fixtures/images/hand-made-tar.js';
 import { S3Client } from '../../../../test/fixtures/s3-client.js';
@@ -336,21 +337,24 @@ describe('the S3 listener', () => {
     logged.mockRestore();
   });
 
-  testIf(process.getuid?.() === 0, 'needs root')('runs without privileges, and sees only the buckets that it serves', async () => {
-    const s3 = await create('confined');
-    await s3.ask('PUT', '/confined/k', 'text');
-    const proc = `/proc/${slice.get(S3Listener).pid}`;
-    expect(readFileSync(`${proc}/status`, 'utf8')).toMatch(/Uid:\t65523\t65523\t[^]*CapPrm:\t0+\n[^]*Seccomp:\t2/);
-    expect(existsSync(`${proc}/root${slice.dir}/server.key`)).toBe(false);
-    expect(readFileSync(`${proc}/mountinfo`, 'utf8')).toContain('default_confined');
-    // As an earlier release writes it, after a rollback.
-    mkdirSync(join(volumeOf('confined'), 'data/old'), { mode: 0o700 });
-    writeFileSync(join(volumeOf('confined'), 'data/old/k'), 'of root', { mode: 0o600 });
-    expect((await s3.ask('GET', '/confined/old/k')).code).toBe('ServiceUnavailable');
-    expect(String((await s3.ask('GET', '/confined/old/k')).body)).toBe('of root');
-    await slice.ok('DELETE', `${BUCKETS}/confined`);
-    expect(readFileSync(`${proc}/mountinfo`, 'utf8')).not.toContain('default_confined');
-  });
+  testIf(process.getuid?.() === 0 && sandbox.sidecar !== '', 'needs root and the native helper')(
+    'runs without privileges, and sees only the buckets that it serves',
+    async () => {
+      const s3 = await create('confined');
+      await s3.ask('PUT', '/confined/k', 'text');
+      const proc = `/proc/${slice.get(S3Listener).pid}`;
+      expect(readFileSync(`${proc}/status`, 'utf8')).toMatch(/Uid:\t65523\t65523\t[^]*CapPrm:\t0+\n[^]*Seccomp:\t2/);
+      expect(existsSync(`${proc}/root${slice.dir}/server.key`)).toBe(false);
+      expect(readFileSync(`${proc}/mountinfo`, 'utf8')).toContain('default_confined');
+      // As an earlier release writes it, after a rollback.
+      mkdirSync(join(volumeOf('confined'), 'data/old'), { mode: 0o700 });
+      writeFileSync(join(volumeOf('confined'), 'data/old/k'), 'of root', { mode: 0o600 });
+      expect((await s3.ask('GET', '/confined/old/k')).code).toBe('ServiceUnavailable');
+      expect(String((await s3.ask('GET', '/confined/old/k')).body)).toBe('of root');
+      await slice.ok('DELETE', `${BUCKETS}/confined`);
+      expect(readFileSync(`${proc}/mountinfo`, 'utf8')).not.toContain('default_confined');
+    },
+  );
 
   test('comes back after a kill with its keys and sizes, and ends with its address', async () => {
     const [s3, listener] = [await create('killed', { size: '1MiB' }), slice.get(S3Listener)];

@@ -45,7 +45,7 @@ test('with the sandbox turned off, a program runs as the daemon, and the reason 
   expect((await sandbox.lack())?.reason).toContain('INCUS_SECURITY_SANDBOX');
 });
 
-describeIf(process.getuid?.() === 0, 'needs root')('a confined program', () => {
+describeIf(process.getuid?.() === 0 && sandbox.sidecar !== '', 'needs root and the native helper')('a confined program', () => {
   test('has its user and capabilities, and can gain no others', async () => {
     const [none, filtered] = ['0000000000000000', { NoNewPrivs: '1', Seccomp: '2' }];
     expect(await statusOf({ user: 'skopeo' })).toMatchObject({

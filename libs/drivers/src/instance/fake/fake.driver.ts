@@ -303,6 +303,7 @@ export class FakeDriver implements InstanceDriver, Measuring, UsageReader, Guest
     const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
     const killed = new AbortController();
     const output = request.terminal === undefined ? stderr : stdout;
+    for (const path of request.output === undefined ? [] : [request.output.stdout, request.output.stderr]) appendFileSync(path, '');
     const running = runCommand(request.command, {
       ...{ environment: request.environment, cwd: request.cwd, user: request.user, group: request.group },
       readFile: (path) => this.tree(spec.key).openFile(path, { create: false, exclusive: false, truncate: false }).content,
