@@ -20,6 +20,10 @@ const crc32 = (zlib as { readonly crc32?: Checksum }).crc32 ?? makeCrc32(0xedb88
 const deflate = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.deflateRaw);
 const lanes = new Locks();
 let blocksBegun = 0;
+let streams = 0;
+
+/** Several streams at once leave a CPU for the requests of others. */
+const laneCount = (): number => (streams > 1 ? Math.max(1, Math.min(availableParallelism() - 1, THREADS)) : THREADS);
 
 /**
  * Packs a stream as `gzip -n` does, into one ordinary member, on several CPUs: blocks are deflated side by side, each
@@ -29,6 +33,15 @@ let blocksBegun = 0;
  * @param level 1 to 9
  */
 export async function* gzip(source: AsyncIterable<Buffer>, level: number): AsyncGenerator<Buffer> {
+  streams++;
+  try {
+    yield* member(source, level);
+  } finally {
+    streams--;
+  }
+}
+
+async function* member(source: AsyncIterable<Buffer>, level: number): AsyncGenerator<Buffer> {
   const working: Promise<Buffer>[] = [];
   let window: Buffer | undefined;
   let [checksum, bytes] = [0, 0];
@@ -40,7 +53,7 @@ export async function* gzip(source: AsyncIterable<Buffer>, level: number): Async
     // Room for a block that does not get smaller: it comes out in one piece.
     const chunkSize = BLOCK_BYTES + WINDOW_BYTES;
     const options = { level, chunkSize, finishFlush: zlib.constants.Z_SYNC_FLUSH, ...dictionary };
-    const packed = lanes.run(String(blocksBegun++ % THREADS), () => deflate(block, options));
+    const packed = lanes.run(String(blocksBegun++ % laneCount()), () => deflate(block, options));
     // Seen where it is awaited.
     packed.catch(() => undefined);
     working.push(packed);
