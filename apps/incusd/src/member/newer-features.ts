@@ -112,6 +112,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('cluster.upgrade_finalize'), 19],
   [key('cluster.watchdog_device'), 24],
   [key('limits.database'), 24],
+  [key('limits.snapshots'), 24],
   [key('core.login_expiry'), 20],
   [key('images.catalog_server'), 20],
   [key('operations.retention'), 19],

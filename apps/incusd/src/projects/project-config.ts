@@ -55,6 +55,7 @@ const LIMITS: Readonly<Record<string, Check>> = {
   'limits.database': optional(isSize),
   'limits.disk': optional(isSize),
   'limits.networks': optional(isUint32),
+  'limits.snapshots': optional(isUint32),
 };
 
 const RESTRICTIONS: Readonly<Record<string, Check>> = {

@@ -22,6 +22,7 @@ import { configJson, parseConfig } from '../core/config-rows.js';
 import { findNodeById } from '../cluster/nodes.repository.js';
 import { contentsOf } from '../projects/project-contents.repository.js';
 import { effectiveProjectOf, findProject, type ProjectRecord } from '../projects/projects.repository.js';
+import { TYPES } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
 
@@ -100,9 +101,23 @@ export function requireMemberAllowed(view: View, project: string, nodeId: number
   );
 }
 
+/** Of instances and of custom volumes. */
+export const snapshotCountOf = (view: View, projectId: number): number =>
+  view.get<{ count: number }>(
+    `SELECT (SELECT count(*) FROM instances_snapshots s JOIN instances i ON i.id = s.instance_id WHERE i.project_id = ?)
+      + (SELECT count(*) FROM storage_volumes_snapshots s JOIN storage_volumes v ON v.id = s.storage_volume_id
+         WHERE v.project_id = ? AND v.type = ?) AS count`,
+    ...[projectId, projectId, TYPES.indexOf('custom')],
+  )?.count ?? 0;
+
 /** For snapshots that arrive with an instance or a custom volume. @throws Fault `forbidden` */
 export function requireSnapshotsAllowed(view: View, project: string, count: number): void {
-  if (count > 0) refuseBlocked(view, project, 'snapshot', 'copy or export without them (--instance-only, --volume-only), delete them');
+  if (count === 0) return;
+  refuseBlocked(view, project, 'snapshot', 'copy or export without them (--instance-only, --volume-only), delete them');
+  const found = findProject(view, project);
+  const limit = found?.config['limits.snapshots'];
+  if (found !== undefined && limit && snapshotCountOf(view, found.id) + count > Number(limit))
+    throw new Fault('forbidden', `Project ${quote(project)} may have ${limit} snapshots. Delete some, or raise "limits.snapshots"`);
 }
 
 /** For backups that move with an instance or a custom volume. @throws Fault `forbidden` */
