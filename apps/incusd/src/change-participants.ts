@@ -5,6 +5,8 @@ import type { Participant } from './changes/participant.js';
 import { instanceDevices } from './instances/devices/devices.participant.js';
 import { InstanceDevices } from './instances/devices/instance-devices.js';
 import { EXPORTS } from './instances/exports/exports.participant.js';
+import { InstanceLogs } from './instances/logs/instance-logs.js';
+import { instanceLogs } from './instances/logs/logs.participant.js';
 import { REPLICAS } from './replication/replicas.participant.js';
 import { DependentRemoval } from './storage/dependents/dependent-removal.js';
 import { DependentRestores } from './storage/dependents/dependent-restores.js';
@@ -19,6 +21,7 @@ export const changeParticipants = (nest: INestApplication): Participant[] => [
   EXPORTS,
   dependentVolumes(nest.get(DependentRemoval), nest.get(DependentRestores)),
   instanceDevices(nest.get(InstanceDevices)),
+  instanceLogs(nest.get(InstanceLogs)),
   REPLICAS,
   BACKUPS,
   GROUP_ROLES,

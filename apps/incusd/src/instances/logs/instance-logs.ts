@@ -1,12 +1,17 @@
-import { readdir, rm, stat } from 'node:fs/promises';
+import { readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
+import type { Undo } from '@incus/base/undo.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { removeRecording } from '@incus/drivers/instance/recorded-output.js';
 import { Settings } from '../../config/settings.js';
+import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { clock } from '../../clock.js';
+import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { instanceKey } from '../../access/qualified-names.js';
 import { driverRef } from '../core/driver-ref.js';
@@ -17,6 +22,10 @@ const LOG_NAME = /^(?:lxc\.log|qemu\.log|qemu\.early\.log|qemu\.qmp\.log|(?:migr
 const KEPT: ReadonlySet<string> = new Set(['lxc.log', 'qemu.log']);
 /** Names that recorded output may have. */
 const EXEC_OUTPUT_NAME = /^exec_[0-9a-f-]{36}\.(stdout|stderr)$/;
+/** One of these tells the directory of an instance from that of a different program. */
+const OWN_ENTRIES = ['lxc.log', 'qemu.log', 'console.log', 'exec-output'];
+/** A VM that arrives from a different server has logs before it has a row. */
+const ARRIVAL_MS = 3600_000;
 
 /** Log files of an instance, and the recorded output of commands. */
 @Injectable()
@@ -24,10 +33,35 @@ export class InstanceLogs {
   constructor(
     @Settings private readonly settings: Settings,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @StoreOf private readonly store: Store,
   ) {}
 
+  /** A step of a rename. */
+  async follow({ project, name }: InstanceRecord, newName: string, undo: Undo): Promise<void> {
+    // The rename is about to be refused.
+    if (this.exists(project, newName)) return;
+    const [from, to] = [this.folderOf(project, name), this.folderOf(project, newName)];
+    await rm(to, { recursive: true, force: true });
+    await ifPresent(rename(from, to));
+    undo.add('rename the logs back', () => ifPresent(rename(to, from)));
+  }
+
+  /** Deletes what a failover, a crash or a rename by release 0.2.0 has left. The next instance of that name would get it. */
+  async removeOrphans(): Promise<void> {
+    const { logs } = this.settings.paths;
+    for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? []) {
+      const at = entry.name.lastIndexOf('_');
+      const isUsed = (): boolean => this.exists(at < 0 ? DEFAULT_PROJECT : entry.name.slice(0, at), entry.name.slice(at + 1));
+      if (!entry.isDirectory() || isUsed()) continue;
+      const folder = join(logs, entry.name);
+      const [names, stats] = await Promise.all([ifPresent(readdir(folder)), ifPresent(stat(folder))]);
+      const isOld = stats !== undefined && clock.nowMs() - stats.mtimeMs > ARRIVAL_MS;
+      if (isOld && OWN_ENTRIES.some((own) => names?.includes(own)) && !isUsed()) await rm(folder, { recursive: true, force: true });
+    }
+  }
+
   execOutputFolder(instance: InstanceRecord): string {
-    return join(this.settings.paths.logs, instanceKey(instance.project, instance.name), 'exec-output');
+    return join(this.folderOf(instance.project, instance.name), 'exec-output');
   }
 
   async names(instance: InstanceRecord): Promise<string[]> {
@@ -65,6 +99,14 @@ export class InstanceLogs {
   /** What an instance printed on its console is kept when it stops. */
   async hasConsoleLog(instance: InstanceRecord): Promise<boolean> {
     return (await this.files(instance)).has('console.log');
+  }
+
+  private folderOf(project: string, name: string): string {
+    return join(this.settings.paths.logs, instanceKey(project, name));
+  }
+
+  private exists(project: string, name: string): boolean {
+    return this.store.readNow((view) => findInstance(view, project, name)) !== undefined;
   }
 
   private files(instance: InstanceRecord): Promise<ReadonlyMap<string, string>> {

@@ -15,7 +15,7 @@ test('a long log keeps its last lines, and its writer continues; the log of the 
   const writers = [...trimmed, join(paths.logs, 'incusd.log')].map((path) => openSync(path, 'a'));
   try {
     for (const writer of writers) writeFileSync(writer, text);
-    await new LogTrimmer({ paths } as Settings, pino({ enabled: false })).trimAll();
+    await new LogTrimmer({ paths } as Settings, pino({ enabled: false }), { removeOrphans: () => Promise.resolve() }).trimAll();
     for (const writer of writers) writeFileSync(writer, 'later\n');
     for (const path of trimmed) {
       const kept = readFileSync(path, 'utf8');

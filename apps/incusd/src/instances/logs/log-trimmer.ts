@@ -1,10 +1,11 @@
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
+import { InstanceLogs } from './instance-logs.js';
 
 export const LOG_BYTES_MAX = 4 * 1024 ** 2;
 const KEPT_BYTES = 1024 ** 2;
@@ -36,6 +37,7 @@ export class LogTrimmer {
   constructor(
     @Settings private readonly settings: Settings,
     @Log private readonly log: Log,
+    @Inject(InstanceLogs) private readonly logs: Pick<InstanceLogs, 'removeOrphans'>,
   ) {}
 
   start(): void {
@@ -48,6 +50,7 @@ export class LogTrimmer {
 
   async trimAll(): Promise<void> {
     const { logs, run } = this.settings.paths;
+    await this.logs.removeOrphans();
     await this.trimIn(logs, /^dnsmasq\..*\.log$/);
     for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? [])
       if (entry.isDirectory()) for (const parent of [logs, run]) await this.trimIn(join(parent, entry.name), /\.log$/);
