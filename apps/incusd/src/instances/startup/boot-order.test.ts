@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { until } from '../../../../../test/fixtures/until.js';
 import { BootOrder, startBatches } from './boot-order.js';
 
 const instance = (name: string, priority?: number, delay?: number): InstanceRecord =>
@@ -33,15 +32,12 @@ test("a restricted project waits for the administrator's higher priorities, and 
     const of = (project: string, ...described: Parameters<typeof instance>): InstanceRecord => ({ ...instance(...described), project });
     const all = [of('a', 'greedy', 1e6, 86_400), of('a', 'delayed'), of('b', 'app'), of('default', 'router', 10), of('default', 'web')];
     const started: string[] = [];
-    const ended = slice.get(BootOrder).start(all, stopping.signal, async ({ name }) => {
+    await slice.get(BootOrder).start(all, stopping.signal, async ({ name }) => {
       await slice.ok('GET', '/1.0/projects');
       if (name === 'app') expect(started).toContain('router');
       started.push(name);
     });
-    await until(() => started.length === 4, 5000, 'the starts');
     expect(started.toSorted()).toEqual(['app', 'greedy', 'router', 'web']);
-    stopping.abort();
-    await ended;
   } finally {
     stopping.abort();
     await slice.dispose();

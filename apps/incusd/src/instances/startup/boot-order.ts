@@ -18,7 +18,7 @@ type Work = (instance: InstanceRecord) => Promise<void>;
 
 interface Batch {
   readonly priority: number;
-  readonly run: () => Promise<unknown>;
+  readonly run: (onDelay: () => void) => Promise<unknown>;
 }
 
 const numberOf = (instance: InstanceRecord | undefined, key: string): number => Number(instance?.expandedConfig[key] ?? '0');
@@ -43,13 +43,16 @@ export function startBatches(instances: readonly InstanceRecord[]): InstanceReco
 /** Batches that run one after the other. */
 class Sequence {
   private readonly ends: { readonly priority: number; readonly ended: Promise<unknown> }[] = [];
+  private onDelay = (): void => undefined;
+  /** Resolves when the first batch begins its delay. */
+  readonly delayed = new Promise<void>((resolve) => (this.onDelay = resolve));
 
   /** @param gate What a batch waits for, besides the one before it. */
   constructor(batches: readonly Batch[], gate: (priority: number) => Promise<unknown>) {
     for (const batch of batches) {
       const ended = Promise.resolve(this.ends.at(-1)?.ended)
         .then(() => gate(batch.priority))
-        .then(batch.run);
+        .then(() => batch.run(this.onDelay));
       this.ends.push({ priority: batch.priority, ended });
     }
   }
@@ -76,14 +79,18 @@ export class BootOrder {
     return this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id));
   }
 
-  /** @param start Must not throw. */
+  /** Does not wait for what follows a delay in a restricted project: the server is ready without it. @param start Must not throw. */
   start(instances: readonly InstanceRecord[], stopping: AbortSignal, start: Work): Promise<void> {
-    const run = async (batch: readonly InstanceRecord[]): Promise<void> => {
+    const run = async (batch: readonly InstanceRecord[], onDelay: () => void): Promise<void> => {
       await Promise.all(batch.map((one) => this.scheduler.run('autostart', { owner: one.project }, () => start(one))));
       const ms = delayMs(batch.at(-1));
-      if (ms > 0) await clock.sleep(ms, stopping).catch(() => undefined);
+      if (ms <= 0) return;
+      onDelay();
+      await clock.sleep(ms, stopping).catch(() => undefined);
     };
-    return this.inOrder(instances, 0, (own) => startBatches(own).map((batch) => ({ priority: priority(batch[0]), run: () => run(batch) })));
+    return this.inOrder(instances, 0, (own) =>
+      startBatches(own).map((batch) => ({ priority: priority(batch[0]), run: (onDelay) => run(batch, onDelay) })),
+    );
   }
 
   /** @param stop Must not throw. */
@@ -111,6 +118,6 @@ export class BootOrder {
     const tenants = [...restricted].map(
       (name) => new Sequence(batchesOf(instances.filter(({ project }) => project === name)), (level) => shared.above(level)),
     );
-    await Promise.all([shared, ...tenants].map((sequence) => sequence.above(-Infinity)));
+    await Promise.all([shared.above(-Infinity), ...tenants.map((tenant) => Promise.race([tenant.above(-Infinity), tenant.delayed]))]);
   }
 }
