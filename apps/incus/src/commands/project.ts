@@ -174,7 +174,7 @@ const info = command({
     const { value } = await client.get<ProjectState>(`${url}/state`);
     const rows = Object.entries(value.resources ?? {}).map(([key, { Limit: limit, Usage: usage }]) => {
       const [resource, pool] = splitResource(key);
-      const inBytes = resource === 'disk' || resource === 'memory';
+      const inBytes = ['database', 'disk', 'memory'].includes(resource);
       const amount = (count: number): string => (inBytes ? binarySize(count) : String(count));
       const name = pool === undefined ? resource : `${resource} (${pool})`;
       return [name.toUpperCase(), limit >= 0 ? amount(limit) : 'UNLIMITED', amount(usage)];

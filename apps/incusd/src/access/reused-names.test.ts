@@ -30,7 +30,7 @@ const rename = async (from: string, name: string): Promise<void> =>
 
 test('a token inherits neither the running nor the ended operations of a former one of its name', async () => {
   const create = async (): Promise<string> => (await slice.ok<AuthTokenSecret>('POST', TOKENS, { name: 'ci', groups: ['viewers'] })).token;
-  const caller = { requestor: { protocol: 'token', username: 'ci', address: '' } } as Caller;
+  const caller = { identity: { kind: 'token' }, requestor: { protocol: 'token', username: 'ci', address: '' } } as Caller;
   const first = await create();
   const [ended, running] = [begin('default', caller), begin('default', caller)];
   ended.end();

@@ -33,7 +33,7 @@ export const SLOW_WORK = {
   /** Its repository sets the number of slots. */
   backupJob: { plural: 'backup jobs', slots: 1 },
   /** Each may parse all files of the history. */
-  historySearch: { plural: 'searches of the operation history', slots: 3, waitingMax: 8, waitMs: MINUTE_MS },
+  historySearch: { plural: 'searches of the operation history', slots: 3, waitingMax: 6, waitMs: MINUTE_MS },
   /** Each may hold a copy of the database. */
   plan: { plural: 'plans', slots: 8, waitingMax: 16, waitMs: MINUTE_MS },
   healthCheck: { plural: 'health checks', slots: 64 },

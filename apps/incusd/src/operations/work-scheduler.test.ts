@@ -52,7 +52,7 @@ test('a wait ends with its signal or its deadline, and a full queue refuses only
   const cancel = new AbortController();
   const cancelled = add('historySearch', 'a-cancelled', { signal: cancel.signal });
   const late = Promise.allSettled(Array.from({ length: SLOW_WORK.historySearch.waitingMax - 1 }, () => add('historySearch', 'a-late')));
-  await expect(add('historySearch', 'a-refused')).rejects.toThrow('8 of your searches of the operation history are waiting already');
+  await expect(add('historySearch', 'a-refused')).rejects.toThrow('6 of your searches of the operation history are waiting already');
   addMany('historySearch', 'b', 1);
   cancel.abort(new Error('cancelled'));
   await expect(cancelled).rejects.toThrow('cancelled');

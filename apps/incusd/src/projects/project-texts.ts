@@ -37,8 +37,8 @@ export const PROJECT_TEXTS: KeyTexts = {
   'network.hwaddr_pattern': ['Pattern of generated MAC addresses, such as `02:00:01:xx:xx:xx`.', 'that of the server'],
   restricted: ['Turns on the restrictions below.', '`false`'],
   'restricted.backups': allowed('backups can be made'),
-  'restricted.cluster.groups': ['Cluster groups that instances may be put in, separated by commas.', 'all'],
-  'restricted.cluster.target': allowed('the member of an instance can be chosen'),
+  'restricted.cluster.groups': ['Cluster groups that instances, custom volumes and buckets may be put in, separated by commas.', 'all'],
+  'restricted.cluster.target': allowed('the member of an instance or a bucket can be chosen'),
   'restricted.containers.interception': [
     'Whether containers may have the safer `security.syscalls.intercept.*` keys: `allow` or `block`. As in Incus, `full` blocks them too.',
     '`block`',

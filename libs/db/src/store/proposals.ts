@@ -32,7 +32,7 @@ export interface Patience {
 /** Callers are told within five seconds that there is no majority: the last attempt takes the log up to one. */
 export const PATIENCE: Patience = { totalMs: 3800, electionMs: 10_000, repeatMs: 1000, pauseMs: 50, returnMs: 30_000 };
 
-/** Each such part of a command adds one `repeatMs`. Copies of a large one would fill a slow log faster than it is applied. */
+/** Each such part of a command takes one `repeatMs`. Copies of a large one would fill a slow log faster than it is applied. */
 const REPEATED_BYTES = 128 * 1024;
 
 /**
@@ -113,10 +113,10 @@ export class Proposals {
         if (settled() !== undefined) break;
         if (answer === 'too-large') throw tooLarge();
         if (answer !== 'refused') isMaybeInLog = true;
-        const waitMs = answer === 'accepted' ? this.patience.repeatMs * (1 + command.length / REPEATED_BYTES) : this.patience.pauseMs;
+        const waitMs = answer === 'accepted' ? this.patience.repeatMs * Math.ceil(command.length / REPEATED_BYTES) : this.patience.pauseMs;
         const again = new Promise<void>((resolve) => (proposal.again = resolve));
-        // A timer can end a little early, which must not cause one more proposal.
-        await earliest([arrival, again], Math.min(waitMs, endMs - performance.now() + 2));
+        // A timer can end a little early, which must not cause one more copy of a large command.
+        await earliest([arrival, again], Math.min(waitMs, endMs - performance.now() + (command.length > REPEATED_BYTES ? 2 : 0)));
         if (settled() !== undefined) break;
       }
       const came = settled();

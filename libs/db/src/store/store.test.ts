@@ -102,13 +102,17 @@ test('a block that runs dry makes the work run again, with all keys distinct', a
   expect(new Set([...taken, ...more]).size).toBe(80);
 });
 
+/** TypeORM would name them in each insert, also on the previous schema, which lacks them. */
+const NEWER_COLUMNS = ['instances_backups.size', 'storage_volumes_backups.size', 'storage_buckets_backups.size'];
+
 test('the mapped tables have exactly the columns of the schema', () => {
   const connection = Connection.open(join(folder, 'db.bin'), { readonly: true });
   for (const entity of entities) {
     const mapped = Object.keys(entity.options.columns).sort();
     const real = connection
       .all<{ name: string }>('SELECT name FROM pragma_table_info(?)', entity.options.name)
-      .map((column) => column.name);
+      .map((column) => column.name)
+      .filter((name) => !NEWER_COLUMNS.includes(`${entity.options.name}.${name}`));
     expect({ table: entity.options.name, columns: mapped }).toEqual({ table: entity.options.name, columns: real.sort() });
   }
   connection.close();

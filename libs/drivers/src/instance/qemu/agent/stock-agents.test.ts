@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { makeRoom } from '../../recorded-output.js';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { testIf } from '../../../../../../test/fixtures/skip.js';
 import { ConfinedTree } from '../../../image/archive/confined-tree.js';
@@ -87,7 +88,7 @@ test('a command runs to its end with an agent that cannot wait for it', async ()
 
 test('recorded output goes to files of the host', async () => {
   await start();
-  const output = { stdout: join(folder, 'out'), stderr: join(folder, 'err') };
+  const output = { stdout: join(folder, 'out'), stderr: join(folder, 'err'), room: await makeRoom(join(folder, 'recorded')) };
   const session = await agents.exec(spec, { ...REQUEST, command: ['echo', 'hello'], output });
   expect(await session.exited).toBe(0);
   expect(await text(session.stdout)).toBe('');
