@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, Fault, messageOf } from '@incus/base/fault.js';
+import { conflict, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import { failOver, type FailoverRecord } from '@incus/db/repositories/replication/failovers.repository.js';
@@ -29,6 +29,7 @@ import { planOn } from '../replication/core/own-plan.js';
 import { staysWithMember } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
 import { holdersOf, needsConsent, rankedHolders } from './copy-holders.js';
+import { isUnanswered } from '../member/unanswered.js';
 
 const ran = ({ instance }: ReplicationPlan): boolean => instance.config['volatile.last_state.power'] === 'RUNNING';
 
@@ -121,7 +122,7 @@ export class Failovers {
         await this.take(fence, instance.id, { isHealing: true });
         taken.add(instance.id);
       } catch (error) {
-        if (error instanceof Fault && (error.kind === 'unavailable' || error.kind === 'unknown-outcome')) throw error;
+        if (isUnanswered(error)) throw error;
         this.log.warn({ instance: instance.name, reason: messageOf(error) }, 'instance of a lost member not restarted elsewhere');
       }
     }

@@ -8,6 +8,7 @@ import { NoAnswerInTime } from './member-client.js';
 import { type Peers, PeersOf } from './peers.js';
 import { type MemberOutcome, rolloutReport } from './rollout-report.js';
 import { type ThisMember, ThisMemberOf } from './this-member.js';
+import { isUnanswered } from './unanswered.js';
 
 /** Objects of which each member has a part on its own host. */
 export type Reconcilable = 'storage-pool' | 'network' | 'network-acl' | 'certificate';
@@ -90,7 +91,6 @@ export const savedButNotApplied = (errors: readonly string[]): Fault =>
   new Fault('internal', `The change is saved but not in effect yet, and is retried until it is: ${errors.join('; ')}`);
 
 /** The member did not answer at all. Errors that a member answered have no `cause`. */
-const isAway = (error: unknown): boolean =>
-  error instanceof Fault && (error.kind === 'unavailable' || error.kind === 'unknown-outcome') && error.cause !== undefined;
+const isAway = (error: unknown): boolean => isUnanswered(error) && error.cause !== undefined;
 
 const isTimeout = (error: unknown): boolean => error instanceof Fault && error.cause instanceof NoAnswerInTime;

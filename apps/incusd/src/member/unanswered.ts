@@ -5,6 +5,10 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 const READING = new Set(['GET', 'HEAD', 'OPTIONS']);
 export const isReading = (method: string): boolean => READING.has(method);
 
+/** A member or the quorum gave no answer, so a later attempt may succeed. */
+export const isUnanswered = (error: unknown): error is Fault =>
+  error instanceof Fault && (error.kind === 'unavailable' || error.kind === 'unknown-outcome');
+
 /** Calls back when a request has a connection whose handshake is over. */
 export function onceSecure(sent: ClientRequest, then: (socket: TLSSocket) => void): void {
   sent.once('socket', (socket) => {

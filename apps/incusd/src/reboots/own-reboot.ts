@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, messageOf } from '@incus/base/fault.js';
+import { messageOf } from '@incus/base/fault.js';
 import { unreachable } from '@incus/base/invariant.js';
 import { changeReboot, listReboots, type RebootRecord } from '@incus/db/repositories/cluster/nodes-reboots.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -12,6 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { RebootReadiness } from './reboot-readiness.js';
 import { REBOOT_MS, RebootSteps } from './reboot-steps.js';
+import { isUnanswered } from '../member/unanswered.js';
 
 const LOOK_MS = 1_000;
 /** For a healthy cluster before the evacuation, and for a healthy member after the reboot. */
@@ -21,8 +22,6 @@ const FAILURE_MS = 5_000;
 const NO_COMMAND = 'It has no reboot command. Set INCUS_REBOOT_COMMAND in the environment of its daemon';
 const RESUMED = 'An interrupted evacuation or restore has not ended';
 const STAYS_EVACUATED = 'The member stays evacuated until you run "incus cluster restore"';
-
-const isTransient = (error: unknown): boolean => error instanceof Fault && ['unavailable', 'unknown-outcome'].includes(error.kind);
 
 /** Takes this member through its part of a rolling reboot. Its row says how far it has come, also to the daemon after the reboot. */
 @Injectable()
@@ -76,7 +75,7 @@ export class OwnReboot {
       await this.step(own, rows);
     } catch (error) {
       if (this.loop.isStopped) return;
-      if (isTransient(error)) throw error;
+      if (isUnanswered(error)) throw error;
       this.log.error({ err: error }, 'the rolling reboot has failed');
       const advice = this.thisMember.isEvacuated ? `. ${STAYS_EVACUATED}` : '';
       await this.change(own, { status: 'failed', message: `${messageOf(error)}${advice}` });

@@ -1,5 +1,6 @@
 import type { SqlValue } from '../../sqlite/connection.js';
 import type { Tx, View } from '../../store/store.js';
+import { hasTable } from '../core/has-table.js';
 
 /** The identity that a login, login link or passkey belongs to. */
 export interface Holder {
@@ -18,7 +19,7 @@ export const holderValues = ({ kind, holder, certificateId }: Holder): SqlValue[
 export const HAS_ITS_CERTIFICATE =
   '(certificate_id IS NULL OR holder = (SELECT c.fingerprint FROM certificates c WHERE c.id = certificate_id))';
 
-const hasFormerUsers = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'auth_former_users'") !== undefined;
+const hasFormerUsers = (view: View): boolean => hasTable(view, 'auth_former_users');
 
 /**
  * A user exists while a group lists it. A later user of the same name inherits no login, link, passkey or operation.

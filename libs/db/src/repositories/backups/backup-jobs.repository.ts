@@ -1,5 +1,6 @@
 import type { Tx, View } from '../../store/store.js';
 import { hasBackupTables } from './backup-repositories.repository.js';
+import { hasTable } from '../core/has-table.js';
 
 /** `instance`, `volume` and `bucket` back up an object, and `drill` tests the backup of an instance; the others belong to the repository. */
 export type BackupJobKind = 'instance' | 'volume' | 'bucket' | 'drill' | 'server' | 'prune' | 'verify';
@@ -42,7 +43,7 @@ const ownerOf = ({ kind }: BackupJobKey): typeof OF_INSTANCE | undefined =>
   (OWNERS as Partial<Record<BackupJobKind, typeof OF_INSTANCE>>)[kind];
 
 /** False while the cluster has members of release 0.2.0. It also stands for `backup_records`, and for the jobs of buckets. */
-export const hasSeriesTable = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'backup_series'") !== undefined;
+export const hasSeriesTable = (view: View): boolean => hasTable(view, 'backup_series');
 
 const select = (view: View): string => `SELECT repository_id AS repositoryId, kind,
   COALESCE(instance_id, storage_volume_id, ${hasSeriesTable(view) ? 'storage_bucket_id, ' : ''}0) AS objectId,

@@ -2,6 +2,7 @@ import { conflict, notFound } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.js';
+import { hasTable } from '../core/has-table.js';
 
 /** What a verification found wrong. */
 export interface RepositoryDamage {
@@ -34,8 +35,7 @@ const recordOf = (row: Row): BackupRepositoryRecord => ({
 });
 
 /** False while the cluster has members of a release before them. */
-export const hasBackupTables = (view: View): boolean =>
-  view.get("SELECT 1 FROM sqlite_schema WHERE name = 'backup_repositories'") !== undefined;
+export const hasBackupTables = (view: View): boolean => hasTable(view, 'backup_repositories');
 
 export const listBackupRepositories = (view: View): BackupRepositoryRecord[] =>
   hasBackupTables(view) ? view.all<Row>('SELECT * FROM backup_repositories ORDER BY name').map(recordOf) : [];

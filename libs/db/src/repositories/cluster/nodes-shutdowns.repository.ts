@@ -3,17 +3,18 @@
  * copies: those that were updated after their instance had stopped. See docs/decisions/0061-orderly-shutdowns.md.
  */
 import type { Tx, View } from '../../store/store.js';
+import { hasTable } from '../core/has-table.js';
 
 /** The table does not exist before the cluster has reached schema 24. */
-const hasTable = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'nodes_shutdowns'") !== undefined;
+const TABLE = 'nodes_shutdowns';
 
 export const nodesInShutdown = (view: View): number[] =>
-  hasTable(view) ? view.all<{ id: number }>('SELECT node_id AS id FROM nodes_shutdowns ORDER BY node_id').map(({ id }) => id) : [];
+  hasTable(view, TABLE) ? view.all<{ id: number }>('SELECT node_id AS id FROM nodes_shutdowns ORDER BY node_id').map(({ id }) => id) : [];
 
 /** @returns Undefined unless the member was shut down in good order. */
 export function findFinalMarks(view: View, nodeId: number): readonly string[] | undefined {
   const sql = 'SELECT final_marks AS marks FROM nodes_shutdowns WHERE node_id = ?';
-  const row = hasTable(view) ? view.get<{ marks: string }>(sql, nodeId) : undefined;
+  const row = hasTable(view, TABLE) ? view.get<{ marks: string }>(sql, nodeId) : undefined;
   return row === undefined ? undefined : (JSON.parse(row.marks) as string[]);
 }
 

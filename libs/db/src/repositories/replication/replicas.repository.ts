@@ -4,6 +4,7 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import type { StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
+import { hasTable } from '../core/has-table.js';
 
 /**
  * - `copy`: the member keeps a copy, or is the instance's own member.
@@ -77,7 +78,7 @@ const SELECT = `SELECT id, instance_id AS instanceId, node_id AS nodeId, key, se
   taken_at AS takenAt, volumes, sent_bytes AS sentBytes, duration_ms AS durationMs, error FROM replicas`;
 
 /** The table does not exist before the cluster has reached schema 21. */
-export const hasReplicaTable = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'replicas'") !== undefined;
+export const hasReplicaTable = (view: View): boolean => hasTable(view, 'replicas');
 
 function select(view: View, where: string, ...values: number[]): ReplicaRecord[] {
   if (!hasReplicaTable(view)) return [];

@@ -1,6 +1,7 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { View } from '../../store/store.js';
 import { configJson, parseConfig } from '../core/config-rows.js';
+import { hasTable } from '../core/has-table.js';
 
 export interface BucketName {
   readonly pool: string;
@@ -19,8 +20,7 @@ export interface BucketRecord extends BucketName {
 }
 
 /** They are missing until the upgrade to schema 23 is finalized. */
-export const hasBucketTables = (view: Pick<View, 'all'>): boolean =>
-  view.all("SELECT 1 FROM sqlite_schema WHERE name = 'storage_buckets'").length > 0;
+export const hasBucketTables = (view: Pick<View, 'all'>): boolean => hasTable(view, 'storage_buckets');
 
 const COLUMNS = { id: 'b.id', pool: 's.name', project: 'p.name', projectId: 'p.id', name: 'b.name', nodeId: 'b.node_id' } as const;
 

@@ -16,12 +16,11 @@ import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { PLAIN_START } from '../../lifecycle/power-actions.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { MoveRestarts } from './move-restarts.js';
+import { isUnanswered } from '../../../member/unanswered.js';
 
 /** The target's start may include a snapshot. */
 const START_MS = 600_000;
 const LATE_START_PAUSE_MS = 5_000;
-
-const isUnanswered = (error: unknown): boolean => error instanceof Fault && ['unavailable', 'unknown-outcome'].includes(error.kind);
 
 type WayBack = Pick<InstancePost, 'refresh'>;
 
