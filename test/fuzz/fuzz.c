@@ -75,14 +75,14 @@ void random_bytes(void *to, size_t size)
 
 size_t open_descriptor_count(const char *kind)
 {
-	DIR *directory = fdopendir(openat(proc_descriptors, ".", O_RDONLY | O_DIRECTORY));
+	DIR *directory = fdopendir(openat(proc_descriptors, "self/fd", O_RDONLY | O_DIRECTORY));
 	size_t count = 0;
 
 	REQUIRE(directory != NULL);
 	for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
 		char link[64] = "";
 
-		if (readlinkat(proc_descriptors, entry->d_name, link, sizeof(link) - 1) > 0 && strncmp(link, kind, strlen(kind)) == 0)
+		if (readlinkat(dirfd(directory), entry->d_name, link, sizeof(link) - 1) > 0 && strncmp(link, kind, strlen(kind)) == 0)
 			count++;
 	}
 	closedir(directory);
