@@ -48,7 +48,7 @@ export class LocalBucketStorage implements BucketStorage {
     await this.local.requireFree(bucket);
     const apply = (undo: Undo): Promise<void> => this.local.create(bucket, objects, undo, signal);
     await this.changes.run([{ records: [{ kind: 'bucket-creation', bucket }], apply }], () => insertRows(keys));
-    await this.local.settle();
+    await this.local.syncSetup();
   }
 
   async update(bucket: BucketRecord, config: ConfigMap, commit: Commit): Promise<void> {
@@ -56,7 +56,7 @@ export class LocalBucketStorage implements BucketStorage {
       await this.local.update(bucket, config, undo);
       await commit();
     });
-    await this.local.settle();
+    await this.local.syncSetup();
   }
 
   async remove(bucket: BucketRecord, commit: Commit): Promise<void> {
@@ -67,7 +67,7 @@ export class LocalBucketStorage implements BucketStorage {
 
   async changeKey(_bucket: BucketRecord, _change: KeyChange, commit: Commit): Promise<void> {
     await commit();
-    await this.local.settle();
+    await this.local.syncSetup();
   }
 
   read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {

@@ -85,9 +85,9 @@ export class LocalBuckets {
     undo.add('restore the size of the volume', () => driver.volumes.setSize(spec, before));
   }
 
-  /** Resolves when the S3 server obeys the rows. */
-  settle(): Promise<void> {
-    return this.open.settle();
+  /** Resolves when the S3 process has the committed keys and sizes. */
+  syncSetup(): Promise<void> {
+    return this.open.syncSetup();
   }
 
   remove(bucket: BucketName): Promise<void> {

@@ -8,7 +8,7 @@ import { BucketUses } from './bucket-uses.js';
 /** The process that serves S3. It alone changes objects. */
 export interface BucketServer {
   /** Resolves when it has the keys and sizes that are committed now. */
-  settle(): Promise<void>;
+  syncSetup(): Promise<void>;
   /** Resolves when it no longer uses the bucket's volume. */
   release(id: string): Promise<void>;
 }
@@ -35,8 +35,8 @@ export class OpenBuckets {
   }
 
   /** Call it after a commit that changes a bucket or its keys. */
-  async settle(): Promise<void> {
-    await this.server?.settle();
+  async syncSetup(): Promise<void> {
+    await this.server?.syncSetup();
   }
 
   /** Ends the requests and exports of a bucket, and refuses new ones during `work`. */

@@ -83,7 +83,7 @@ export class S3Listener {
   private async startProcess(listener: number): Promise<void> {
     const [started, startedMs] = [await S3Process.start(listener, this.setup), performance.now()];
     this.current = this.buckets.server = started;
-    const unwatch = this.setup.watch(() => void started.settle());
+    const unwatch = this.setup.watch(() => void started.syncSetup());
     void started.ended.then((reason) => {
       unwatch();
       if (this.buckets.server === started) this.buckets.server = undefined;

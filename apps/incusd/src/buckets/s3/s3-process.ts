@@ -74,13 +74,13 @@ export class S3Process implements BucketServer {
     return this.server.process.pid;
   }
 
-  async settle(): Promise<void> {
+  async syncSetup(): Promise<void> {
     if (this.isReady) await this.setups.now();
   }
 
   async release(id: string): Promise<void> {
     if (!this.isReady) return;
-    await this.settle();
+    await this.syncSetup();
     try {
       await this.order({ do: 'close', id });
       const directory = this.lent.get(id);
@@ -112,7 +112,7 @@ export class S3Process implements BucketServer {
     switch (request.do) {
       case 'ready':
         this.isReady = true;
-        return this.settle();
+        return this.syncSetup();
       case 'open':
         return this.open(request.id);
       case 'own':

@@ -53,7 +53,7 @@ export interface WantedImage {
   readonly forInstance: boolean;
   /** Takes what the server has now, even if an earlier version is cached. */
   readonly isNewest?: boolean | undefined;
-  /** Updates a cached image, which nobody has asked for either. */
+  /** A refresh of a cached image. The new version stays a cached image too. */
   readonly isCacheUpdate?: boolean;
   /** The project that a new cached image counts for, beside the one that has it. */
   readonly chargedTo?: string | undefined;
@@ -74,7 +74,7 @@ export interface DownloadedImage {
  *    fetched again.
  * 3. Projects share files and nothing else. Aliases, origins and descriptions come from the project's own records or from the server
  *    that it names.
- * 4. Requests of one project for one image of one server share a download. Nobody else waits for it.
+ * 4. Requests of one project for one image of one server share a download. Other projects do not wait for it.
  */
 @Injectable()
 export class ImageDownloads {
