@@ -1,7 +1,7 @@
 /** The Debian packages that the project needs, and how to install or unpack them. Uses only Node, because it runs before `npm ci`. */
-import { spawnSync } from 'node:child_process';
-import { appendFileSync, copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { appendFileSync, copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { checkDebianPin } from './downloads/debian-pins.mjs';
 import { bootLinks, disableServices, START_NO_SERVICES } from './services.mjs';
 
@@ -187,6 +187,41 @@ export function stockClient70(cache, say = console.log) {
   return isThere && spawnSync(client, ['--version']).status === 0 ? client : undefined;
 }
 
+/** The libraries that the 7.0 daemon loads, as trixie names them. */
+const LIBRARIES_70 = [
+  ...['libc6', 'libgcc-s1', 'libacl1', 'libcap2', 'libudev1', 'libsqlite3-0'],
+  ...['libcowsql0', 'libraft0', 'libuv1t64', 'liblz4-1', 'libxxhash0'],
+  ...['liblxc1t64', 'libapparmor1', 'libseccomp2', 'libselinux1', 'libpcre2-8-0', 'libdbus-1-3', 'libsystemd0'],
+];
+
+/**
+ * Unpacks the stock daemon 7.0 LTS from trixie-backports, with the libraries of trixie. The daemon executes itself for its helpers, so a
+ * wrapper would not do: their paths are written into the program, which therefore cannot be moved.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {string | undefined} The program, which needs no LD_LIBRARY_PATH. Undefined if it is not available.
+ */
+export function stockDaemon70(cache, say = console.log) {
+  const root = resolve(cache, 'stock-daemon-7.0');
+  const daemon = join(root, 'incusd');
+  if (existsSync(daemon)) return daemon;
+  if (!isRoot() || process.arch !== 'x64' || !['bookworm', 'trixie'].includes(codename())) return undefined;
+  say('Fetching the stock daemon of 7.0 from trixie-backports (unpacked beside the tests, not installed)');
+  const state = join(cache, 'stock-daemon-7.0-apt');
+  if (!unpack(['incus-base', 'patchelf', ...LIBRARIES_70], { root, state, suites: ['trixie-backports', 'trixie'] }, say)) return undefined;
+  rmSync(state, { recursive: true });
+  const lib = join(root, 'usr/lib/x86_64-linux-gnu');
+  const [loader, unpacked] = [join(lib, 'ld-linux-x86-64.so.2'), join(root, 'usr/libexec/incus/incusd')];
+  /** @param {string[]} change */
+  const patch = (...change) => execFileSync(loader, ['--library-path', lib, join(root, 'usr/bin/patchelf'), ...change, unpacked]);
+  // Unlike RUNPATH, RPATH also holds for the libraries that libraries load. In any other order, patchelf 0.18 breaks the program.
+  patch('--force-rpath', '--set-rpath', lib);
+  patch('--set-interpreter', loader);
+  execFileSync(unpacked, ['--version']);
+  renameSync(unpacked, daemon);
+  return daemon;
+}
+
 /**
  * Unpacks sshd and rclone, which serve backup repositories to the tests. Installed, sshd would be a service of this host.
  * @param {string} cache
@@ -287,20 +322,14 @@ export function unpack(packages, { root, state, suites, architecture, withDepend
   /** @param {readonly string[]} args */
   const get = (args) => spawnSync('apt-get', [...options, '-q', ...args], { cwd: join(state, 'debs'), encoding: 'utf8' });
   const update = get(['update']);
-  for (const name of packages) {
-    const result = get([
-      ...(withDependencies ? ['install', '--download-only', '--no-install-recommends', '-y'] : ['download']),
-      '-t',
-      suites[0],
-      name,
-    ]);
-    if (result.status !== 0) {
-      // After a failed update, apt only says that it does not know the suite.
-      const cause = /^(E:|W: Failed).*/m.exec(update.stderr)?.[0] ?? result.stderr.trim().split('\n').at(-1);
-      say(`Could not download ${name}: ${cause}`);
-      rmSync(root, { recursive: true, force: true });
-      return false;
-    }
+  const action = withDependencies ? ['install', '--download-only', '--no-install-recommends', '-y'] : ['download'];
+  const result = get([...action, '-t', suites[0], ...packages]);
+  if (result.status !== 0) {
+    // After a failed update, apt only says that it does not know the suite.
+    const cause = /^(E:|W: Failed).*/m.exec(update.stderr)?.[0] ?? result.stderr.trim().split('\n').at(-1);
+    say(`Could not download ${packages.join(', ')}: ${cause}`);
+    rmSync(root, { recursive: true, force: true });
+    return false;
   }
   mkdirSync(root, { recursive: true });
   /** @param {string} name */

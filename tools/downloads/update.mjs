@@ -44,7 +44,7 @@ const WANTED = {
     amd64: debian(['bookworm-backports', 'bookworm'], 'amd64', ['incus-client', 'incus-base', 'incus-agent', 'libcowsql0', 'libraft0']),
     arm64: debian(['bookworm-backports'], 'arm64', ['incus-agent']),
   }),
-  'debian-trixie-backports': () => ({ amd64: debian(['trixie-backports'], 'amd64', ['incus-client']) }),
+  'debian-trixie-backports': () => ({ amd64: debian(['trixie-backports'], 'amd64', ['incus-client', 'incus-base']) }),
 };
 
 /** @param {string} program @param {readonly string[]} args */

@@ -12,6 +12,7 @@ import {
   isDebian,
   newerQemu,
   stockClient70,
+  stockDaemon70,
   stockIncus,
   stockLxd,
 } from '../debian.mjs';
@@ -55,6 +56,11 @@ const STEPS = {
       environment: { ...paths, INCUS_STOCK_CLIENT_70: client70 ?? '' },
       unavailable: Object.entries(wanted).flatMap(([tests, found]) => (found ? [] : [`${tests} (no packages for this host)`])),
     };
+  },
+  'stock daemon 7.0'() {
+    const daemon = process.env.INCUS_STOCK_DAEMON_70 || (isDebian() ? stockDaemon70(cache, say) : undefined);
+    if (daemon === undefined) return { unavailable: ['the tests beside the 7.0 daemon (no packages for this host)'] };
+    return { environment: { INCUS_STOCK_DAEMON_70: daemon } };
   },
   restic() {
     if (fetchRestic(say)) return { environment: { PATH: `${dirname(RESTIC)}${delimiter}${process.env.PATH}` } };

@@ -58,6 +58,7 @@ const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects o
 
 const BUILT = ['npm packages', 'container packages', 'build'];
 const HOST = [...BUILT, 'types', 'restic', 'container image', 'VM image'];
+const FOR_RELEASE = ['Debian VM image', 'Docker image', 'Ansible', 'S3 server', 'backup servers', 'stock daemon 7.0'];
 
 /** @type {(...args: string[]) => string[]} */
 const script = (...args) => ['npm', 'run', '--silent', ...args];
@@ -68,8 +69,7 @@ const onHost = (name, tests, ...needs) => ({ name, tier: 'ci', tests, needs: [..
 /** @type {(name: string, tests: string[], sources: string[], ...needs: string[]) => Suite} */
 const slow = (name, tests, sources, ...needs) => ({ ...onHost(name, tests, ...needs), tier: 'all', sources });
 /** @type {(name: string, tests: string, ...sources: string[][]) => Suite} */
-const forRelease = (name, tests, ...sources) =>
-  slow(`release/${name}`, release(tests), sources.flat(), 'Debian VM image', 'Docker image', 'Ansible', 'S3 server', 'backup servers');
+const forRelease = (name, tests, ...sources) => slow(`release/${name}`, release(tests), sources.flat(), ...FOR_RELEASE);
 /** @type {typeof slow} */
 const variant = (...args) => ({ ...slow(...args), isVariant: true });
 /** @type {(name: string, command: string, tests: string[], sources: string[]) => Suite} */
