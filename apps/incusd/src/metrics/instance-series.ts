@@ -80,6 +80,8 @@ const SERIES: readonly (readonly [name: string, type: SeriesType, help: string, 
   ['network_transmit_errs_total', 'counter', 'The amount of transmitted errors on a given interface.', network('sentErrors')],
   ['network_transmit_packets_total', 'counter', 'The amount of transmitted packets on a given interface.', network('sentPackets')],
   ['procs_total', 'gauge', 'The number of running processes.', ({ processes }, note) => note(processes)],
+  ['boot_time_seconds', 'gauge', 'Start of the instance, in seconds since the Unix epoch.', (all, note) => note(all.bootTimeSeconds)],
+  ['time_seconds', 'gauge', 'Clock of the instance, in seconds since the Unix epoch.', (all, note) => note(all.timeSeconds)],
 ];
 
 /** Writes one series after the other, and lets go in between; those without samples are left out. */

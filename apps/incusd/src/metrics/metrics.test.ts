@@ -82,6 +82,9 @@ describe('figures of instances', () => {
       'name="c1",project="default",type="container"',
       'name="c2",project="theirs",type="container"',
     ]);
+    const [started, now] = ['incus_boot_time_seconds', 'incus_time_seconds'].map((name) => Number(Object.values(valuesOf(body, name))[0]));
+    expect(started).toBeGreaterThan(Date.now() / 1000 - 3600);
+    expect(now).toBeGreaterThanOrEqual(started!);
     expect(Object.keys(valuesOf(body, 'incus_cpu_seconds_total'))).toContain(
       'cpu="0",mode="user",name="c1",project="default",type="container"',
     );

@@ -39,6 +39,9 @@ export interface InstanceFigures {
   }[];
   readonly networks: readonly NetworkFigures[];
   readonly processes: number;
+  /** Seconds since the Unix epoch: the instance's start, and its clock. Older agents of VMs report neither. */
+  readonly bootTimeSeconds?: number | undefined;
+  readonly timeSeconds?: number | undefined;
 }
 
 /** A running instance to be measured. */
@@ -56,3 +59,9 @@ export interface Measuring {
 }
 
 export const canMeasure = (driver: InstanceDriver): driver is InstanceDriver & Measuring => 'measure' in driver;
+
+/** The times of an instance that is measured by the host's clock. @param startedAt RFC 3339 */
+export const hostTimes = (startedAt: string): Pick<InstanceFigures, 'bootTimeSeconds' | 'timeSeconds'> => ({
+  bootTimeSeconds: Math.floor(Date.parse(startedAt) / 1000),
+  timeSeconds: Math.floor(Date.now() / 1000),
+});

@@ -4,7 +4,7 @@ import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
 import type { Guest, GuestConnecting, GuestEvent, GuestRecognizing, GuestServing } from '../capabilities/guest-connections.js';
-import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import { hostTimes, type InstanceFigures, type MeasuredInstance, type Measuring } from '../capabilities/measuring.js';
 import type { UsageReader } from '../capabilities/usage-reading.js';
 import type { UsageReading } from '../../host/usage/usage-counters.js';
 import { connectionFailed, type PortTarget } from '../port-target.js';
@@ -266,6 +266,7 @@ export class FakeDriver implements InstanceDriver, Measuring, UsageReader, Guest
         return { device, ...received, sentBytes: 200 * count, sentPackets: 2 * count, sentErrors: 0, sentDropped: 0 };
       }),
       processes: 1,
+      ...hostTimes(this.require(spec).startedAt),
     });
     const running = instances.filter(({ spec }) => this.running.has(spec.key));
     return new Map(running.map((instance) => [instance.spec.id, figures(instance)]));

@@ -65,7 +65,7 @@ test('metrics are read from cgroup 1 files', () => {
 test('metrics are read from cgroup 2 files', () => {
   const files = {
     'cpu.stat': 'usage_usec 3000000\nuser_usec 2000000\nsystem_usec 1000000',
-    'memory.stat': 'anon 9\nfile 100\nshmem 2\nfile_mapped 3\nactive_anon 4\ninactive_anon 5\n',
+    'memory.stat': 'anon 9\nfile 100\nshmem 2\nfile_mapped 3\nactive_anon 4\ninactive_anon 5\nslab_reclaimable 30\nslab_unreclaimable 7\n',
     'memory.current': '200',
     'memory.max': 'max',
     'memory.events': 'low 0\noom 1\noom_kill 3\noom_group_kill 0',
@@ -78,7 +78,7 @@ test('metrics are read from cgroup 2 files', () => {
       { cpu: '0', mode: 'system', seconds: 1 },
       { cpu: '0', mode: 'user', seconds: 2 },
     ],
-    memoryBytes: { Cached: 100, Shmem: 2, Mapped: 3, Active_anon: 4, Inactive: 5, MemTotal: 1000, MemAvailable: 900 },
+    memoryBytes: { Cached: 100, Shmem: 2, Mapped: 3, Active_anon: 4, Inactive: 5, MemTotal: 1000, MemAvailable: 930 },
     oomKills: 3,
   });
   expect(figures.disks).toEqual([

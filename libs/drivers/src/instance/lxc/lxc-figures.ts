@@ -124,8 +124,9 @@ function memoryBytes(figures: Figures, hostBytes: number): Record<string, number
   found['Active'] = (found['Active_anon'] ?? 0) + (found['Active_file'] ?? 0);
   found['Inactive'] = (found['Inactive_anon'] ?? 0) + (found['Inactive_file'] ?? 0);
   const { usage, total, swap_usage: swap } = memoryState(figures, hostBytes);
-  const cached = found['Cached'] ?? 0;
-  return { ...found, MemTotal: total, MemAvailable: total - usage + cached, MemFree: total - usage, Swap: swap };
+  // The kernel also frees cached directory entries and inodes on demand. Only cgroup 2 reports them.
+  const reclaimable = (found['Cached'] ?? 0) + Number(/^slab_reclaimable (\d+)$/m.exec(text)?.[1] ?? '0');
+  return { ...found, MemTotal: total, MemAvailable: total - usage + reclaimable, MemFree: total - usage, Swap: swap };
 }
 
 /** Loop devices are skipped: their I/O goes to files on other devices. */

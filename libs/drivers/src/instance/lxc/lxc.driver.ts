@@ -21,7 +21,7 @@ import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
 import type { Guest, GuestRecognizing } from '../capabilities/guest-connections.js';
-import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
+import { hostTimes, type InstanceFigures, type MeasuredInstance, type Measuring } from '../capabilities/measuring.js';
 import type { UsageReader } from '../capabilities/usage-reading.js';
 import { PhysicalDevices, type UsageReading } from '../../host/usage/usage-counters.js';
 import type { RawConfigChecking } from '../capabilities/raw-config.js';
@@ -267,7 +267,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
 
   /** Sends one request to the agent for each container, and reads the host's files once. */
   async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
-    const { cgroups, memoryBytes, onlineCpus } = this.host();
+    const { cgroups, memoryBytes, onlineCpus, bootedAtMs } = this.host();
     const host = await readHostFigures(memoryBytes, onlineCpus.length);
     const measured = await Promise.all(
       instances.map(async (instance): Promise<[number, InstanceFigures] | undefined> => {
@@ -278,7 +278,8 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
         if (look === undefined) return undefined;
         const contents = new Map([...paths.keys()].map((file, index) => [file, look.files[index]?.trim()]));
         const figures = figuresOf((file) => contents.get(file), look.interfaces, host);
-        return [instance.spec.id, { ...figures, filesystems: await filesystemsOf(instance, host) }];
+        const times = hostTimes(startedAt(container.record.init.startTicks, bootedAtMs));
+        return [instance.spec.id, { ...figures, ...times, filesystems: await filesystemsOf(instance, host) }];
       }),
     );
     return new Map(measured.filter((entry) => entry !== undefined));

@@ -82,7 +82,7 @@ export const FiguresSchema = struct({
       ...numbers('network_transmit_bytes', 'network_transmit_drop', 'network_transmit_errs', 'network_transmit_packets'),
     }),
   ),
-  ...numbers('cpus', 'procs_total'),
+  ...numbers('cpus', 'procs_total', 'boot_time_seconds', 'time_seconds'),
 });
 
 export function figuresOf(found: z.infer<typeof FiguresSchema>): InstanceFigures {
@@ -121,5 +121,7 @@ export function figuresOf(found: z.infer<typeof FiguresSchema>): InstanceFigures
       sentDropped: network.network_transmit_drop,
     })),
     processes: found.procs_total,
+    bootTimeSeconds: found.boot_time_seconds || undefined,
+    timeSeconds: found.time_seconds || undefined,
   };
 }

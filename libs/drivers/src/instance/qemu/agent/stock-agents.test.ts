@@ -173,9 +173,11 @@ test('metrics use Incus names', async () => {
     memory: { memory_mem_total_bytes: 1024, memory_oom_kills: 2 },
     network: [{ device: 'eth0', network_transmit_bytes: 7 }],
     procs_total: 9,
+    boot_time_seconds: 1_700_000_000,
   });
   const figures = await agents.figures(spec);
   expect(figures).toMatchObject({ cpus: 1, oomKills: 2, processes: 9, memoryBytes: { MemTotal: 1024 } });
+  expect([figures.bootTimeSeconds, figures.timeSeconds]).toEqual([1_700_000_000, undefined]);
   expect(figures.cpuSeconds.filter(({ seconds }) => seconds > 0)).toEqual([
     { cpu: '0', mode: 'user', seconds: 1.5 },
     { cpu: '0', mode: 'idle', seconds: 20 },

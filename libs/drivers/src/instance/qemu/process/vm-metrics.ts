@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import type { InstanceFigures } from '../../capabilities/measuring.js';
+import { hostTimes, type InstanceFigures } from '../../capabilities/measuring.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { cpuSeconds, hostState, type SeenVm } from './vm-state.js';
 import { deviceId } from '../options/qemu-names.js';
@@ -19,7 +19,7 @@ interface BlockStatistics {
 /** What the host can measure of a guest without an agent. */
 export async function hostFigures(monitor: QmpClient, machine: SeenVm): Promise<InstanceFigures> {
   const { spec, handle } = machine;
-  const [threads, blocks, { memory, network }] = await Promise.all([
+  const [threads, blocks, { memory, network, started_at: startedAt }] = await Promise.all([
     monitor.look<readonly { readonly 'cpu-index': number; readonly 'thread-id': number }[]>('query-cpus-fast'),
     monitor.look<readonly BlockStatistics[]>('query-blockstats'),
     hostState(machine),
@@ -47,6 +47,7 @@ export async function hostFigures(monitor: QmpClient, machine: SeenVm): Promise<
       sentDropped: counters.packets_dropped_outbound,
     })),
     processes: 0,
+    ...hostTimes(startedAt),
   };
 }
 
