@@ -31,10 +31,11 @@ const programOf = (client: Flavour): string => (client === 'ours' ? join(ROOT, '
 /** One line as a shell would split it; single quotes keep words together. */
 const words = (line: string): string[] => Array.from(line.matchAll(/'([^']*)'|(\S+)/g), ([, kept, word]) => kept ?? word!);
 
-/** What differs by nature: the client's own object names, process ids, times and traffic. */
+/** What differs by nature: the client's own object names and version, process ids, times and traffic. */
 const withoutNature = (text: string, client: Flavour): string =>
   text
     .replaceAll(`-${client}`, '-CC')
+    .replace(/^(Client version: )?\d+\.0\.\d+$/m, '$1VERSION')
     .replace(/PID: \d+/g, 'PID: N')
     .replace(/\d{4}\/\d\d\/\d\d \d\d:\d\d \w+/g, 'DATE')
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME')
