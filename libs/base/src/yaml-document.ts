@@ -93,6 +93,8 @@ interface Open {
   readonly node: YamlList | YamlMap;
   /** Of a map: its key, while the value is awaited. */
   key: YamlNode | undefined;
+  /** The number of anchors that were defined up to that key. */
+  anchorsAtKey: number;
   /** Maps to merge into this one. */
   readonly merged: YamlNode[];
 }
@@ -101,6 +103,7 @@ class Composer {
   private readonly anchors = new Map<string, YamlNode>();
   private readonly open: Open[] = [];
   private root: YamlNode | undefined;
+  private anchorsDefined = 0;
   private repeated = 0;
   private lastAt = 0;
 
@@ -161,14 +164,16 @@ class Composer {
   }
 
   private enter(event: { readonly anchorStart: number; readonly anchorEnd: number }, node: YamlList | YamlMap): void {
-    this.open.push({ node: this.anchored(event, node), key: undefined, merged: [] });
+    this.open.push({ node: this.anchored(event, node), key: undefined, anchorsAtKey: 0, merged: [] });
   }
 
   private anchored<T extends YamlNode>(
     { anchorStart, anchorEnd }: { readonly anchorStart: number; readonly anchorEnd: number },
     node: T,
   ): T {
-    if (anchorStart >= 0) this.anchors.set(this.text.slice(anchorStart, anchorEnd), node);
+    if (anchorStart < 0) return node;
+    this.anchors.set(this.text.slice(anchorStart, anchorEnd), node);
+    this.anchorsDefined++;
     return node;
   }
 
@@ -199,9 +204,10 @@ class Composer {
       inside.node.items.push(node);
     } else if (inside.key === undefined) {
       inside.key = node;
+      inside.anchorsAtKey = this.anchorsDefined;
     } else {
       if (isMergeKey(inside.key)) inside.merged.push(node);
-      else inside.node.entries.push({ key: inside.key, value: node });
+      else inside.node.entries.push({ key: inside.key, value: node, hasAnchor: this.anchorsDefined > inside.anchorsAtKey });
       inside.key = undefined;
     }
   }

@@ -1,3 +1,4 @@
+import { editDistance } from './edit-distance.js';
 import { invalid } from './fault.js';
 
 /** A value of a YAML document. Aliases are the very node they stand for, and merge keys are merged. */
@@ -31,6 +32,8 @@ export interface YamlMap extends Placed {
 export interface YamlEntry {
   readonly key: YamlNode;
   readonly value: YamlNode;
+  /** An anchor is defined on the value or inside it. */
+  readonly hasAnchor?: boolean;
 }
 
 export interface YamlDocument {
@@ -69,6 +72,17 @@ export const isNull = (node: YamlNode | undefined): boolean =>
 export function keyTextOf(document: YamlDocument, key: YamlNode): string {
   if (key.kind !== 'scalar') throw invalid(`line ${document.lineOf(key)}: a ${key.kind} cannot be used as a key`);
   return key.text;
+}
+
+/**
+ * The entries of a map with fixed fields, without those that only hold anchors: `common: &base …`. An unknown key that resembles a
+ * missing field stays, to be refused as misspelt.
+ */
+export function withoutAnchorHolders(entries: readonly YamlEntry[], fields: readonly string[]): YamlEntry[] {
+  const nameOf = ({ key }: YamlEntry): string => (key.kind === 'scalar' ? key.text : '');
+  const missing = fields.filter((field) => !entries.some((entry) => nameOf(entry) === field));
+  const isMisspelt = (name: string): boolean => missing.some((field) => editDistance(name, field) <= (field.length > 4 ? 2 : 1));
+  return entries.filter((entry) => entry.hasAnchor !== true || fields.includes(nameOf(entry)) || isMisspelt(nameOf(entry)));
 }
 
 /**

@@ -21,6 +21,10 @@ test('values stay as they were typed, and deleted fields become empty', () => {
   });
 });
 
+test('a key that holds anchors is left out', () => {
+  expect(draftOf('common: &c {user.a: b}\nconfig: *c\nprofiles: [default]\n', ORIGINAL)).toEqual(ORIGINAL);
+});
+
 test.each([
   ['', 'Expected a map'],
   ['confg: {}', 'Unknown field "confg"'],

@@ -1,5 +1,5 @@
 import { parseYaml } from '@incus/base/yaml-document.js';
-import { textsOf, truthOf } from '@incus/base/yaml-node.js';
+import { textsOf, truthOf, withoutAnchorHolders } from '@incus/base/yaml-node.js';
 import { formatYaml } from '@incus/base/yaml-text.js';
 
 /** The fields of an object that a user may write. */
@@ -21,9 +21,10 @@ function ordered(value: unknown): unknown {
  * @throws Error that names the line or the field
  */
 export function draftOf(text: string, original: Draft): Draft {
-  const read = textsOf(parseYaml(text));
-  if (kindOf(read) !== 'map') throw new Error(`Expected a map with the fields ${Object.keys(original).join(', ')}`);
-  const fields = read as Draft;
+  const document = parseYaml(text);
+  const { root } = document;
+  if (root?.kind !== 'map') throw new Error(`Expected a map with the fields ${Object.keys(original).join(', ')}`);
+  const fields = textsOf(document, { ...root, entries: withoutAnchorHolders(root.entries, Object.keys(original)) }) as Draft;
   const unknown = Object.keys(fields).find((name) => !Object.hasOwn(original, name));
   if (unknown !== undefined) throw new Error(`Unknown field "${unknown}". Use ${Object.keys(original).join(', ')}`);
   return Object.fromEntries(Object.entries(original).map(([name, was]) => [name, fieldOf(name, fields[name], was)]));

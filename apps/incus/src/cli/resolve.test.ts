@@ -3,7 +3,7 @@ import { command, group } from './command.js';
 import { GLOBAL_FLAGS } from './global-flags.js';
 import { resolve } from './resolve.js';
 import { lxdFlagHabit, lxdHabit } from './lxd-habits.js';
-import { editDistance, suggestions } from './suggest.js';
+import { suggestions } from './suggest.js';
 import { textFlag } from './flags.js';
 
 const leaf = (name: string, aliases: string[] = []) =>
@@ -30,7 +30,6 @@ test('a word after -- names no command', () => {
 });
 
 test('close names are suggested', () => {
-  expect(editDistance('lst', 'list')).toBe(1);
   expect(suggestions('lst', ['list', 'launch'])).toBe('\n\nDid you mean this?\n\tlist\n');
   expect(suggestions('zzz', ['list'])).toBe('');
 });

@@ -57,6 +57,20 @@ describe('reading a record', () => {
     expect(await readYaml(`expires_at: ${time}`, 'InstanceSnapshotPut')).toEqual({ expires_at: '2031-07-01T12:00:00Z' });
   });
 
+  test.each([
+    'common: &c {user.a: b}\nconfig: {<<: *c}',
+    'x-anchors: [&v b, &unused c]\nconfig: {user.a: *v}',
+    'configs: {web: &c {user.a: b}}\nconfig: *c',
+    'base: &b {config: {user.a: b}}\n<<: *b',
+  ])('a key that holds anchors is left out: %j', async (text) => {
+    expect((await read(text)).config).toEqual({ 'user.a': 'b' });
+  });
+
+  test.each(['confg: {user.a: &v b}\ndescription: *v', 'config: &c {user.a: b}\nother: *c', 'Devices: &d {}'])(
+    'an anchor does not excuse the unknown field of %j',
+    (text) => expect(read(text)).rejects.toThrow('not found in type api.Instance'),
+  );
+
   test('block texts, anchors and comments', async () => {
     const { config } = await read('# c\nconfig:\n  a: |\n    x\n    y\n  b: &v 1\n  c: *v\n');
     expect(config).toEqual({ a: 'x\ny\n', b: '1', c: '1' });

@@ -1,5 +1,14 @@
 import { messageOf } from '@incus/base/fault.js';
-import { isNull, keyTextOf, truthOf, type YamlDocument, type YamlEntry, type YamlNode, type YamlScalar } from '@incus/base/yaml-node.js';
+import {
+  isNull,
+  keyTextOf,
+  truthOf,
+  type YamlDocument,
+  type YamlEntry,
+  type YamlNode,
+  type YamlScalar,
+  withoutAnchorHolders,
+} from '@incus/base/yaml-node.js';
 import type { TypeText } from '../output/conform.js';
 import { fieldsOf, isShape } from '../output/conform.js';
 import type { ShapeName } from '../output/shapes.js';
@@ -20,7 +29,8 @@ const ALSO_SHOWN: Readonly<Partial<Record<ShapeName, readonly string[]>>> = {
 
 /**
  * Reads the YAML of an object, for every `edit` and `create`. Texts may be written as numbers or booleans, missing fields get the zero
- * value of their type, and mistakes are reported in go-yaml's words. Unknown and repeated fields are mistakes, at any depth.
+ * value of their type, and mistakes are reported in go-yaml's words. Unknown and repeated fields are mistakes, at any depth,
+ * except unknown ones that hold anchors.
  *
  * @param shape The fields to return.
  * @param shown What `show` prints. Its other fields are read-only: they are accepted and left out. By default `shape` without `Put`.
@@ -89,7 +99,7 @@ class Reader {
     const readOnly = isRoot ? [...fieldsOf(this.shown).map((field) => field.yamlName), ...(ALSO_SHOWN[this.shown] ?? [])] : [];
     const record = zero(shape) as Record<string, unknown>;
     const written = new Set<string>();
-    for (const { key, value } of entries) {
+    for (const { key, value } of withoutAnchorHolders(entries, [...fields.map((field) => field.yamlName), ...readOnly])) {
       const name = this.keyOf(key);
       const complain = (what: string): void =>
         void this.problems.push(`line ${this.document.lineOf(key)}: field ${name} ${what} in type api.${isRoot ? this.shown : shape}`);

@@ -28,9 +28,10 @@ const texts = (value: YamlValue): string[] => value.texts();
 function rules(value: YamlValue): NetworkAclRule[] {
   const known = fieldsOf('NetworkACLRule').map(({ yamlName }) => yamlName);
   return value.items().map((rule) => {
-    for (const [name, field] of rule.entries())
-      if (!known.includes(name)) field.fail(`a rule has no such field. It has ${known.join(', ')}`);
-    return { action: '', state: '', ...rule.textMap() };
+    const given = [...rule.entries(known)].map(([name, field]) =>
+      known.includes(name) ? ([name, field.text()] as const) : field.fail(`a rule has no such field. It has ${known.join(', ')}`),
+    );
+    return { action: '', state: '', ...Object.fromEntries(given) };
   });
 }
 
@@ -55,7 +56,7 @@ export function describedBy(origin: YamlValue): Described {
     );
   if (name === '') origin.fail(`the ${kind} has no name`);
   const fields = APPLY_FIELDS[kind].filter((field) => field !== 'source');
-  const given = [...entries].flatMap(([key, value]) => {
+  const given = [...origin.entries(fields)].flatMap(([key, value]) => {
     const field = fields.find((one) => one === key);
     if (field !== undefined) return [[field, READERS[field](value)] as const];
     const isShown = READ_ONLY.has(key) || (kind === 'volume' && key === 'type' && value.text() === 'custom');

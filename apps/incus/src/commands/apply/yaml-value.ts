@@ -1,5 +1,5 @@
 import { messageOf } from '@incus/base/fault.js';
-import { isNull, keyTextOf, truthOf, type YamlDocument, type YamlNode } from '@incus/base/yaml-node.js';
+import { isNull, keyTextOf, truthOf, type YamlDocument, type YamlNode, withoutAnchorHolders } from '@incus/base/yaml-node.js';
 import { quoted } from '../../output/go-text.js';
 
 export interface YamlSource {
@@ -64,13 +64,14 @@ export class YamlValue {
     return this.items().map((item) => item.text());
   }
 
-  entries(): Map<string, YamlValue> {
+  /** @param fields Of a map with fixed fields: its other keys are left out if they hold anchors. */
+  entries(fields?: readonly string[]): Map<string, YamlValue> {
     const { node, source } = this;
     const entries = new Map<string, YamlValue>();
     if (node === undefined || isNull(node)) return entries;
     if (node.kind !== 'map') this.fail('expected a map of keys and values');
     const written = new Set<string>();
-    for (const { key, value } of node.entries) {
+    for (const { key, value } of fields === undefined ? node.entries : withoutAnchorHolders(node.entries, fields)) {
       const name = keyTextOf(source.document, key);
       const entry = new YamlValue(source, value, this.path === '' ? name : `${this.path}.${name}`, key);
       if (name === '__proto__') entry.fail('this name is not allowed');

@@ -27,7 +27,8 @@ const service = async (keys: string): Promise<ApplyObject> => (await translated(
 test('a file as Windows saves it, with anchors, variables and environment files, becomes volumes and instances', async () => {
   writeFileSync(join(directory, '.env'), 'COMPOSE_TEST_TAG=1.10\r\nCOMPOSE_TEST_URL="db/${COMPOSE_TEST_TAG}"\r\n');
   writeFileSync(join(directory, 'db.env'), "FROM_FILE='$kept'\nURL=$COMPOSE_TEST_URL\nBOTH=file\n");
-  const text = `x-common: &common { restart: always, mem_limit: 1g }
+  const text = `x-limits: &limits { mem_limit: 1g }
+common: &common { <<: *limits, restart: always }
 services:
   web:
     <<: *common

@@ -4,7 +4,7 @@ type Advice = Readonly<Record<string, string>>;
 
 /** A problem for every key of a map that is not one of these. Keys that begin with `x-` are for other programs. */
 export const unknownKeys = (value: YamlValue, known: readonly string[], advice: Advice = {}): string[] =>
-  [...value.entries()]
+  [...value.entries(known)]
     .filter(([key]) => !known.includes(key) && !key.startsWith('x-'))
     .map(([key, entry]) => entry.problem(`not supported${Object.hasOwn(advice, key) ? `. ${advice[key]}` : ''}`));
 
