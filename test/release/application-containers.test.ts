@@ -183,7 +183,7 @@ describe('images', () => {
     for (const name of ['copied', 'restored', 'republished']) {
       ok(`start ${name}`);
       expect(inside(name, 'ps')).toContain('sleep 86400');
-      expect(configOf(name)).toMatchObject({ 'volatile.container.oci': 'true', 'healthcheck.command': '["true"]' });
+      expect(configOf(name)).toMatchObject({ 'volatile.container.oci': 'true', 'image.oci.healthcheck.command': '["true"]' });
       expect(configOf(name)['volatile.oci.image_config']).toContain('HELLO');
       ok(`delete --force ${name}`);
     }

@@ -223,6 +223,8 @@ export const NEWER_FEATURES = {
   clusterReboots: 24,
   // Release 0.2.0 removes the DHCP options of projects from OVN.
   projectDomains: 24,
+  // Release 0.2.0 ignores `image.oci.healthcheck.*`.
+  imageHealthChecks: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

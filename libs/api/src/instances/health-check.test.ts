@@ -40,3 +40,10 @@ test('an instance has a check if it has a probe that is not disabled', () => {
     ...{ intervalMs: 60_500, timeoutMs: 30_000, startPeriodMs: 0, retries: 3 },
   });
 });
+
+test("the instance's keys override those of its image one by one, and invalid ones of the image do not count", () => {
+  const image = { 'image.oci.healthcheck.command': '["up"]', 'image.oci.healthcheck.retries': '5', 'image.oci.healthcheck.interval': '0' };
+  expect(healthCheckOf(image)).toMatchObject({ probes: [{ command: ['up'] }], retries: 5, intervalMs: 30_000 });
+  expect(healthCheckOf({ ...image, 'healthcheck.retries': '1' })).toMatchObject({ probes: [{ command: ['up'] }], retries: 1 });
+  expect(healthCheckOf({ ...image, 'healthcheck.disabled': 'true' })).toBeUndefined();
+});

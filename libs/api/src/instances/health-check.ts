@@ -109,9 +109,18 @@ export const HEALTH_CHECK_TEXTS: KeyTexts = {
   'healthcheck.disabled': ['Turns off the health check, also one from a profile or from the image.', '`false`'],
 };
 
+/** With this prefix, the keys hold the HEALTHCHECK of the instance's image. Each applies while the key without it is unset. */
+export const IMAGE_CHECK_PREFIX = 'image.oci.';
+
+/** Any value can be stored in `image.*`, so it is checked here. */
+function imageValue(config: Readonly<ConfigMap>, key: string): string {
+  const value = config[`${IMAGE_CHECK_PREFIX}${key}`] ?? '';
+  return HEALTH_CHECK_RULES[key]?.(value) === undefined ? value : '';
+}
+
 /** @param config With its profiles. @returns Undefined if the instance has no check. The defaults are those of Docker. */
 export function healthCheckOf(config: Readonly<ConfigMap>): HealthCheck | undefined {
-  const value = (name: string): string => config[`healthcheck.${name}`] ?? '';
+  const value = (name: string): string => config[`healthcheck.${name}`] || imageValue(config, `healthcheck.${name}`);
   const command = value('command') === '' ? undefined : commandOf(value('command'));
   const [http, tcp] = [targetOf(value('http')), targetOf(value('tcp'))];
   const probes: HealthProbe[] = [];

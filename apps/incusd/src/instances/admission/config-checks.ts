@@ -26,6 +26,7 @@ import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../../store.port.js';
 import { requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
+import { withCheckAsOwnKeys } from '../oci/health-check-keys.js';
 
 /** Instance keys that would have no effect. They are refused, because they promise a protection or a permission. */
 const UNSUPPORTED_KEYS: readonly RegExp[] = [/^security\.sev/, /^migration\.incremental\./];
@@ -137,6 +138,11 @@ export class ConfigChecks {
   /** Every member has to know the keys and device options that are new in `parts`. @throws Fault `invalid` */
   knownToMembers(parts: Parts & { readonly type?: string }, { config = {}, devices = {} }: Pick<Known, 'config' | 'devices'> = {}): void {
     this.peers.gate.requireSettings(config, parts.config, { before: devices, after: parts.devices, type: parts.type });
+  }
+
+  /** The keys of an OCI image, in a form that every member reads. */
+  readableByMembers(imageKeys: ConfigMap): ConfigMap {
+    return this.peers.gate.has('imageHealthChecks') ? imageKeys : withCheckAsOwnKeys(imageKeys);
   }
 
   /** Keys that other members must know, and the slow checks: long YAML documents, and raw keys that need a program. @throws Fault `invalid` */

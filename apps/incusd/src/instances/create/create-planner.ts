@@ -56,7 +56,7 @@ export class CreatePlanner {
       const profileNames = post.profiles ?? image?.profiles ?? ['default'];
       demandReferences(view, caller, project.name, { devices: post.devices, profiles: profileNames });
       const profiles = requestedProfiles(view, profileProject, profileNames);
-      const keys = imageKeys === undefined ? post.config : withImageKeys(post.config, profiles, imageKeys);
+      const keys = imageKeys === undefined ? post.config : withImageKeys(post.config, profiles, this.checks.readableByMembers(imageKeys));
       const own = withImageDefaults({ ...post, config: keys, devices: { ...post.devices, ...disks } }, profiles, image);
       const { config, devices, ephemeral, description } = own;
       const draft: Draft = {

@@ -1,11 +1,13 @@
+import { IMAGE_CHECK_PREFIX } from '@incus/api/instances/health-check.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { ImageHealthCheck } from '@incus/drivers/image/packing/runtime-config.js';
 
+const PREFIX = `${IMAGE_CHECK_PREFIX}healthcheck.`;
 const HOUR_MS = 3_600_000;
 const DURATION_MS_MIN = 100;
 const RETRIES_MAX = 10_000;
 
-/** Docker's HEALTHCHECK as `healthcheck.*`. Amounts are brought into the ranges of these keys, so that they never block a launch. */
+/** Docker's HEALTHCHECK as `image.oci.healthcheck.*`. Amounts are brought into the ranges of `healthcheck.*`. */
 export function healthCheckKeys({ test, interval, timeout, startPeriod, retries }: ImageHealthCheck): ConfigMap {
   const command = commandOf(test);
   if (command === undefined) return {};
@@ -16,8 +18,16 @@ export function healthCheckKeys({ test, interval, timeout, startPeriod, retries 
     start_period: durationOf(startPeriod, 24 * HOUR_MS),
     retries: retries === 0 ? '' : String(Math.min(retries, RETRIES_MAX)),
   };
-  return Object.fromEntries(Object.entries(values).flatMap(([name, value]) => (value === '' ? [] : [[`healthcheck.${name}`, value]])));
+  return Object.fromEntries(Object.entries(values).flatMap(([name, value]) => (value === '' ? [] : [[`${PREFIX}${name}`, value]])));
 }
+
+export const hasImageCheck = (config: ConfigMap): boolean => `${PREFIX}command` in config;
+
+/** The keys of an image as release 0.2.0 stores and reads them: with the check in `healthcheck.*`. */
+export const withCheckAsOwnKeys = (keys: ConfigMap): ConfigMap =>
+  Object.fromEntries(
+    Object.entries(keys).map(([key, value]) => [key.startsWith(PREFIX) ? key.slice(IMAGE_CHECK_PREFIX.length) : key, value]),
+  );
 
 function commandOf([form, ...words]: readonly string[]): string | undefined {
   const [first = ''] = words;

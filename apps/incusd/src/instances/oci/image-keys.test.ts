@@ -1,7 +1,9 @@
 import { expect, test } from '@jest/globals';
+import { healthCheckOf } from '@incus/api/instances/health-check.js';
 import { validateInstanceConfig } from '@incus/api/instances/instance-config.js';
 import { HEALTH_CHECK_ANNOTATION, parseRuntimeConfig } from '@incus/drivers/image/packing/runtime-config.js';
 import { foldKeys, unfoldKeys } from '../exports/portable-keys.js';
+import { withCheckAsOwnKeys } from './health-check-keys.js';
 import { keysOfRuntimeConfig, withImageKeys, withImageRecord } from './image-keys.js';
 
 const keysOf = (process: object, check?: object): Record<string, string> =>
@@ -25,8 +27,19 @@ test('a rebuild replaces the keys of the former image, and keeps those of the us
 
 test('a key that the user has removed stays removed over several updates', () => {
   const keys = keysOf({ env: ['GONE=1', 'STAYS=1'] }, { Test: ['CMD', 'true'] });
-  const { 'environment.GONE': _variable, 'healthcheck.command': _check, ...edited } = withImageKeys({}, [], keys);
+  const { 'environment.GONE': _variable, 'healthcheck.command': _check, ...edited } = withImageKeys({}, [], withCheckAsOwnKeys(keys));
   expect(withImageKeys(withImageKeys(edited, [], keys), [], keys)).toEqual(edited);
+});
+
+test('the check of an image adds only keys that Terraform leaves to the server', () => {
+  const config = withImageKeys({}, [], keysOf({ args: ['a'], env: ['A=1'] }, { Test: ['CMD', 'up'], Retries: 2 }));
+  expect(Object.keys(config).filter((key) => !/^(environment|image|oci|volatile)\./.test(key))).toEqual([]);
+  expect(healthCheckOf(config)).toMatchObject({ probes: [{ command: ['up'] }], retries: 2 });
+});
+
+test('an instance that has the check in its own keys gets that of the next image there', () => {
+  const stored = withImageKeys({}, [], withCheckAsOwnKeys(keysOf({}, { Test: ['CMD', 'v1'] })));
+  expect(withImageKeys(stored, [], keysOf({}, { Test: ['CMD', 'v2'] }))['healthcheck.command']).toBe('["v2"]');
 });
 
 test('without a record, the former image tells which keys a rebuild replaces', () => {
@@ -52,7 +65,7 @@ test.each([
   ],
   [{ Test: ['NONE'], Interval: 5e9 }, {}],
 ])('the HEALTHCHECK %j becomes valid keys', (check, expected) => {
-  const keys = keysOf({}, check);
+  const keys = withCheckAsOwnKeys(keysOf({}, check));
   const found = Object.entries(keys).flatMap(([key, value]) => (key.startsWith('healthcheck.') ? [[key.slice(12), value]] : []));
   expect(Object.fromEntries(found)).toEqual(expected);
   expect(() => validateInstanceConfig('container', keys, { isExpanded: false })).not.toThrow();
@@ -64,7 +77,7 @@ test.each([{ args: 'sh' }, { args: ['a\0b'] }, { env: ['=x'] }, { env: [7] }, { 
 );
 
 test('a backup has only keys that stock Incus knows, and gives back no others than it took', () => {
-  const config = withImageKeys({}, [], keysOf({ args: ['a'] }, { Test: ['CMD', 'true'] }));
+  const config = withImageKeys({ 'healthcheck.tcp': '80' }, [], keysOf({ args: ['a'] }, { Test: ['CMD', 'true'] }));
   expect(Object.keys(foldKeys(config)).filter((key) => !/^(oci|image)\./.test(key))).toEqual(['volatile.container.oci']);
   expect(unfoldKeys(foldKeys(config))).toEqual(config);
   expect(unfoldKeys({ 'image.x_keys': '{"raw.lxc":"x","healthcheck.tcp":"80"}' })).toEqual({ 'healthcheck.tcp': '80' });

@@ -4,7 +4,7 @@ import { joinWords, shellWords } from '@incus/base/shell-words.js';
 import { type RuntimeConfig, runtimeConfigOfImage } from '@incus/drivers/image/packing/runtime-config.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { SourceImage } from '../../images/image-source.port.js';
-import { healthCheckKeys } from './health-check-keys.js';
+import { hasImageCheck, healthCheckKeys, withCheckAsOwnKeys } from './health-check-keys.js';
 
 /**
  * The keys that an image contributes to a container: `environment.*`, `oci.*` and its health check.
@@ -23,20 +23,22 @@ export async function ociImageKeys(
  * The own configuration of an instance with the keys of its image, except those that the user or a profile sets, or the user has removed.
  *
  * @param config For a rebuild, it loses the keys that still have the value that the former image gave them.
- * @param keys From {@link ociImageKeys}.
+ * @param imageKeys From {@link ociImageKeys}.
  * @param kept Keys that are the user's, whatever their values.
  */
 export function withImageKeys(
   config: ConfigMap,
   profiles: readonly { readonly config: ConfigMap }[],
-  keys: ConfigMap | undefined,
+  imageKeys: ConfigMap | undefined,
   kept: readonly string[] = [],
 ): ConfigMap {
   const former = parseImageConfig(config[IMAGE_CONFIG_KEY] ?? '') ?? {};
   const isOfFormerImage = ([key, value]: [string, string]): boolean =>
     (former[key] === value && !kept.includes(key)) || key === IMAGE_CONFIG_KEY || key === APPLICATION_KEY;
   const own = Object.fromEntries(Object.entries(config).filter((entry) => !isOfFormerImage(entry)));
-  if (keys === undefined) return own;
+  if (imageKeys === undefined) return own;
+  // An instance of release 0.2.0 keeps its form, in which a removed key turns the check off.
+  const keys = 'healthcheck.command' in former ? withCheckAsOwnKeys(imageKeys) : imageKeys;
   const chosen = Object.assign({}, ...profiles.map((profile) => profile.config), own) as ConfigMap;
   // A variable may be set to nothing.
   const isFree = (key: string): boolean => (key.startsWith('environment.') ? chosen[key] === undefined : !chosen[key]);
@@ -50,7 +52,8 @@ export function withImageKeys(
 
 /** For an instance that has lost the record of its image's keys, or never had one. A missing key does not count as removed. */
 export function withImageRecord(config: ConfigMap, image: RuntimeConfig): ConfigMap {
-  const recorded = Object.entries(keysOfRuntimeConfig(image)).flatMap(([key, value]) => {
+  const keys = keysOfRuntimeConfig(image);
+  const recorded = Object.entries(hasImageCheck(config) ? keys : withCheckAsOwnKeys(keys)).flatMap(([key, value]) => {
     const own = config[key];
     if (!own) return [];
     // Incus quotes the words differently.

@@ -64,7 +64,7 @@ export class RebuildPlanner {
     const ownerUid = this.idMaps.rootUid(instance.type, instance.expandedConfig);
     const recorded = { ...instance, config: await this.recordedConfig(instance, volume) };
     const rebuilt = rebuiltConfig(recorded, image, idmapJson(this.idMaps.of(instance.type, instance.expandedConfig)));
-    const config = withImageKeys(rebuilt, instance.profileContents, imageKeys, kept);
+    const config = withImageKeys(rebuilt, instance.profileContents, imageKeys && this.checks.readableByMembers(imageKeys), kept);
     const own = withImageDefaults({ ...instance, config }, instance.profileContents, image);
     const after = { ...instance, ...layered(own, expand(own, instance.profileContents)) };
     this.store.readNow((view) => admit(view, this.checks, after, { before: instance, trusted: after.config }));
