@@ -21,9 +21,8 @@ const BUG = /internal (server )?error|unexpected error|SQLITE_|TypeError|invaria
 /** With all members up, no error of the system reaches the user either. */
 const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
 const UNKNOWN_OUTCOME = /may have succeeded|is not known|saved but not in effect/;
-/** The other command changed the object after the client had read it, broke off its export or backup, made the same backup, or changed what a replica was being updated from. */
-const LOST_RACE =
-  /ETag doesn't match|interrupted by a request to|moved during its backup|is running already in repository|The copy on "\w+" was not updated/;
+/** The other command changed the object after the client had read it, broke off its export or backup, or changed what a replica was being updated from. */
+const LOST_RACE = /ETag doesn't match|interrupted by a request to|moved during its backup|The copy on "\w+" was not updated/;
 /** These change the devices of instances without their locks. The commit then refuses a change that was planned with the old name. */
 const RENAMES = /^(rename a (volume|network)|move a volume to a pool)$/;
 const MISSING_REFERENCE = /has no volume|Failed to load network|volumes of the instance were changed during/;

@@ -56,19 +56,19 @@ describeIf(hasS3Server(), 'needs Garage')('backups to S3', () => {
     expect(count('')).toBe(0);
   });
 
-  test('two members back up at once, asked through a third, and one instance not twice', async () => {
+  test('two members back up at once, asked through a third, and a second request for an instance waits for the first', async () => {
     limit('2MiB');
     for (const index of [1, 2]) change(index, `c${index}`, 10);
     const both = Promise.all([1, 2].map((index) => background(3, `backup create offsite c${index}`)));
     await soon(() => [1, 2].every((index) => on(3).job(`c${index}`)?.status === 'running'), 'both backups');
-    expect(on(2).refused('backup create offsite c1')).toContain('is running already');
+    expect(await background(2, 'backup create offsite c1')).toBe(0);
     expect(await both).toEqual([0, 0]);
     expect(
       on(3)
         .backups('offsite')
         .map(({ name, location }) => `${name} ${location}`)
         .sort(),
-    ).toEqual(['c1 m1', 'c2 m2']);
+    ).toEqual(['c1 m1', 'c1 m1', 'c2 m2']);
   });
 
   test('a prune waits for a backup, and neither fails', async () => {
@@ -77,7 +77,7 @@ describeIf(hasS3Server(), 'needs Garage')('backups to S3', () => {
     const backup = background(1, 'backup create offsite c1');
     await soon(isLocked, 'the lock of the backup');
     expect(await Promise.all([background(2, 'backup prune offsite'), backup])).toEqual([0, 0]);
-    expect(count('c1')).toBe(2);
+    expect(count('c1')).toBe(3);
   });
 
   test('after a kill, the container runs, nothing is listed, and the schedule makes the backup once', async () => {
@@ -90,12 +90,12 @@ describeIf(hasS3Server(), 'needs Garage')('backups to S3', () => {
     await cluster.member(1).crash();
     expect(await backup).toBe(1);
     await soon(() => cluster.member(2).incus(['project', 'set', 'default', 'user.a=b']).status === 0, 'a leader');
-    expect(count('c1')).toBe(2);
+    expect(count('c1')).toBe(3);
     on(2).ok('backup repository unset offsite limits.upload');
     await soon(() => Date.now() > due.getTime(), 'the scheduled time');
     await cluster.member(1).launch();
     await soon(() => on(2).job('c1')?.status === 'succeeded', 'the scheduled backup');
-    expect([count('c1'), on(1).ok('list c1 --format csv -c s')]).toEqual([3, 'RUNNING\n']);
+    expect([count('c1'), on(1).ok('list c1 --format csv -c s')]).toEqual([4, 'RUNNING\n']);
     expect(await isLocked()).toBe(false);
   });
 
@@ -105,7 +105,7 @@ describeIf(hasS3Server(), 'needs Garage')('backups to S3', () => {
     on(1).missSchedules();
     on(1).ok('admin sql global', "UPDATE backup_jobs SET runner_id = 3 WHERE kind = 'instance' AND covered_until < succeeded_at");
     await soon(() => on(2).job('c1')?.status === 'succeeded', 'the schedule');
-    expect([count('c1'), on(2).job('c1')?.location]).toEqual([3, 'm3']);
+    expect([count('c1'), on(2).job('c1')?.location]).toEqual([4, 'm3']);
   });
 
   test('a repository that is away or full fails the backup, and raises a warning that a success resolves', async () => {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Clock } from '@incus/base/clock.js';
-import { conflict, Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
+import { Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
 import {
   type BackupJobRecord,
   type BackupJobState,
@@ -23,6 +23,13 @@ const INTERRUPTED = 'The daemon stopped, or lost contact with the cluster, befor
 /** A member that is silent for so long no longer holds its jobs. */
 const LOST_AFTER_MS = 300_000;
 const ERROR_LENGTH_MAX = 2000;
+const POLL_MS = 500;
+
+interface Claim {
+  readonly signal: AbortSignal;
+  readonly isWanted?: ((state: BackupJobState) => boolean) | undefined;
+}
+type Work = (before: BackupJobState) => Promise<Partial<BackupJobState>>;
 
 /** The failure of a job that has reached its end: to repeat it at once would only find the same. */
 export class Findings extends Fault {
@@ -63,21 +70,22 @@ export class JobClaims {
 
   /**
    * Runs `work` under the claim, and records how it ended. A cancelled run leaves no trace.
-   * @param isWanted Judges the job's state in the transaction that claims it.
-   * @param work Returns what else to record. @throws Fault `conflict` while it runs already
+   * @param isWanted Judges a scheduled job's state in the transaction that claims it. Without it, the job waits for a run that has begun.
+   * @param work Returns what else to record.
    */
-  async run(
-    job: Job,
-    { signal, isWanted }: { readonly signal: AbortSignal; readonly isWanted?: (state: BackupJobState) => boolean },
-    work: (before: BackupJobState) => Promise<Partial<BackupJobState>>,
-  ): Promise<void> {
+  async run(job: Job, { signal, isWanted }: Claim, work: Work): Promise<void> {
+    while (!(await this.tryRun(job, { signal, isWanted }, work)) && isWanted === undefined) await this.clock.sleep(POLL_MS, signal);
+  }
+
+  /** @returns False if the job is running already, or is not wanted. */
+  private async tryRun(job: Job, { signal, isWanted }: Claim, work: Work): Promise<boolean> {
     const key = textOf(keyOf(job));
-    if (this.own.has(key)) throw running(job);
+    if (this.own.has(key)) return false;
     this.own.add(key);
     try {
       const startedAt = this.now();
       const before = await this.claim(job, startedAt, isWanted);
-      if (before === undefined) return;
+      if (before === undefined) return false;
       const result = await work(before).catch(async (error: unknown) => {
         const failure = { failedAt: this.now(), error: publicMessageOf(error).slice(0, ERROR_LENGTH_MAX) };
         await this.release(
@@ -88,6 +96,7 @@ export class JobClaims {
         throw error;
       });
       await this.release(job, startedAt, { coveredUntil: startedAt, succeededAt: startedAt, failedAt: null, error: '', ...result });
+      return true;
     } finally {
       this.own.delete(key);
     }
@@ -102,14 +111,13 @@ export class JobClaims {
     });
   }
 
-  private claim(job: Job, startedAt: string, isWanted?: (state: BackupJobState) => boolean): Promise<BackupJobState | undefined> {
+  private claim(job: Job, startedAt: string, isWanted: Claim['isWanted']): Promise<BackupJobState | undefined> {
     const runnerId = this.thisMember.id;
     return this.store.transaction(async (tx) => {
       const found = ensureBackupJob(tx, keyOf(job), startedAt);
       if (found === undefined) throw notFound(`The repository or the object of the ${shownJob(job)} has been deleted`);
       const isTaken = found.runnerId !== runnerId && this.isTaken(job, found);
-      if (isWanted !== undefined && (isTaken || !isWanted(found))) return undefined;
-      if (isTaken) throw running(job);
+      if (isTaken || isWanted?.(found) === false) return undefined;
       const before = found.runnerId === null ? found : { ...found, error: INTERRUPTED };
       updateBackupJob(tx, { ...before, runnerId, startedAt });
       return before;
@@ -128,5 +136,3 @@ export class JobClaims {
     return new Date(this.clock.nowMs()).toISOString();
   }
 }
-
-const running = (job: Job) => conflict(`A ${shownJob(job)} is running already in repository "${job.repository.name}"`);
