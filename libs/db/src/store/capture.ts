@@ -12,6 +12,8 @@ export interface CapturedChange {
 /** Bookkeeping of the replica itself: not part of what members agree on. */
 const UNCAPTURED = new Set(['replica', 'commits', 'refusals', 'schema']);
 
+export const isCaptured = (table: string): boolean => !UNCAPTURED.has(table) && !table.startsWith('sqlite_');
+
 /**
  * TEMP triggers on every table write old and new rows into a TEMP table. They see changes made by foreign-key
  * cascades as well, and a ROLLBACK empties what they wrote.
@@ -40,7 +42,7 @@ export function capturedTables(connection: Connection): string[] {
   return connection
     .all<{ name: string }>("SELECT name FROM main.sqlite_schema WHERE type = 'table' ORDER BY name")
     .map((row) => row.name)
-    .filter((name) => !UNCAPTURED.has(name) && !name.startsWith('sqlite_'));
+    .filter(isCaptured);
 }
 
 /** The changes of the running transaction in the order they were made; forgets them. */

@@ -12,6 +12,7 @@ import { checkKnown, schemaVersion } from '../migrations/migrate.js';
 import { Applier } from './applier.js';
 import { configure, Connection, sqliteCode, useSmallPages } from '../sqlite/connection.js';
 import { createHistory } from './history.js';
+import { ReadCache } from './read-cache.js';
 import { STORE_RULES, type StoreRules } from './rules.js';
 import type { Revision } from './store.types.js';
 import { Tracer } from './trace.js';
@@ -29,6 +30,8 @@ export interface Recorded {
 export class Replica {
   readonly writer: Connection;
   readonly reader: Connection;
+  /** In front of {@link reader}. */
+  readonly reads: ReadCache;
   readonly tracer: Tracer;
   readonly applier: Applier;
 
@@ -46,6 +49,7 @@ export class Replica {
     this.applier = new Applier(this.writer, this.tracer, rules);
     this.applier.readSchema();
     this.reader = Connection.open(path, { readonly: true });
+    this.reads = new ReadCache(this.reader);
   }
 
   /** Opens the file, or begins an empty one where there is none, or none of this cluster. */

@@ -266,26 +266,21 @@ export class Store implements LogSink {
 
   /** As {@link read}, without waiting for anything: what this replica has right now. */
   readNow<T>(work: (view: View) => T): T {
-    return this.readFrom(this.former ?? { reader: this.replica.reader, revision: this.current }, work);
+    return this.former === undefined ? this.readReplica(work) : this.readFrom(viewOf(this.former.reader, this.former.revision), work);
   }
 
   /** What this replica has, however little that is while it catches up with another cluster. */
   private readReplica<T>(work: (view: View) => T): T {
-    return this.readFrom({ reader: this.replica.reader, revision: this.current }, work);
+    return this.readFrom(viewOf(this.replica.reads, this.current), work);
   }
 
-  private readFrom<T>({ reader, revision }: { reader: Connection; revision: Revision }, work: (view: View) => T): T {
+  /** It needs no SQLite transaction: `work` is synchronous, and only this thread commits. */
+  private readFrom<T>(view: View, work: (view: View) => T): T {
     this.checkOpen();
-    // A read inside a read sees the same state: both are synchronous, so nothing can come between.
-    if (reader.raw.inTransaction) return work(viewOf(reader, revision));
-    reader.run('BEGIN');
     try {
-      return work(viewOf(reader, revision));
+      return work(view);
     } catch (error) {
       throw isDamage(error) ? this.failed(error) : error;
-    } finally {
-      // Nothing was written, and a damaged file lets nothing be committed.
-      if (reader.raw.inTransaction) reader.run('ROLLBACK');
     }
   }
 
@@ -459,9 +454,10 @@ export class Store implements LogSink {
 
   /** What watchers read when they are told is the state after all of these commits. */
   private publish(commits: readonly Commit[]): void {
-    for (const { revision } of commits) {
-      invariant(revision === this.current + 1, 'revisions have no gaps');
-      this.current = revision;
+    for (const commit of commits) {
+      invariant(commit.revision === this.current + 1, 'revisions have no gaps');
+      this.current = commit.revision;
+      this.replica.reads.forget(commit);
     }
     if (this.isCatchingUp) this.subscribers.skip(this.current - commits.length, this.current);
     else this.subscribers.tell(commits);

@@ -5,7 +5,7 @@ import type { Verdict } from './applier.js';
 import { takeCaptured } from './capture.js';
 import { isDamage, noRoomOr } from '../sqlite/connection.js';
 import { type Course, mayBeStale, nameOf, newCourse, overtakenAgain } from './course.js';
-import { IdAllocator, IdsExhausted, isKeyUsed, reserveBlock } from './id-allocator.js';
+import { highestKey, IdAllocator, IdsExhausted, isKeyUsed, reserveBlock } from './id-allocator.js';
 import { pause } from './pause.js';
 import type { Proposals } from './proposals.js';
 import type { Replica } from './replica.js';
@@ -169,10 +169,13 @@ export class Transactions {
     const isOver = (): boolean => over.isOver;
     let exhausted: IdsExhausted | undefined;
     const taken = new Map<string, number>();
+    const highest = new Map<string, number>();
     const nextId = (table: string): number => {
       try {
         // Not on the writing connection: what the work did not ask for need not be asked again by the other members.
-        const key = this.ids.take(table, (one) => isKeyUsed(replica.reader, table, one));
+        const top = highest.get(table) ?? highestKey(replica.reader, table);
+        highest.set(table, top);
+        const key = this.ids.take(table, (one) => one <= top && isKeyUsed(replica.reader, table, one));
         if (!taken.has(table)) taken.set(table, key);
         return key;
       } catch (error) {

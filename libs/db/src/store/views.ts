@@ -4,7 +4,7 @@ import type { Replica } from './replica.js';
 import type { AnnouncedEvent, CommittedEvent, Revision, Tx, View } from './store.types.js';
 
 /** What a read sees. */
-export const viewOf = (connection: Connection, revision: Revision): View => ({
+export const viewOf = (connection: Pick<Connection, 'all' | 'get'>, revision: Revision): View => ({
   all: (sql, ...params) => connection.all(sql, ...params),
   get: (sql, ...params) => connection.get(sql, ...params),
   revision,
