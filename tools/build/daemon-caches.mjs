@@ -3,7 +3,6 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
@@ -11,8 +10,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 
 const PATIENCE_MS = 60_000;
 const LAUNCHER = join(import.meta.dirname, '../../bin/incusd');
-/** The bundles that the launcher loads, each with a code cache. */
-export const LAUNCHED = ['incusd-main', 'incusd-raft'];
+/** The bundles that have a code cache. */
+export const LAUNCHED = ['incusd-main'];
 
 /**
  * Runs the daemon on fake drivers in a temporary directory. A failure is only a warning, because the caches only save time.
@@ -62,13 +61,12 @@ async function runDaemon(node, dist, directory) {
 }
 
 /**
- * Only what most daemons do: every start has to read all that is in the cache. Enabling the cluster starts the Raft worker.
+ * Only what most daemons do: every start has to read all that is in the cache.
  * @param {string} socket
  */
 async function sendCommonRequests(socket) {
   const root = { type: 'disk', path: '/', pool: 'pool' };
   await call(socket, 'GET', '/1.0');
-  await call(socket, 'PATCH', '/1.0', { config: { 'core.https_address': `127.0.0.1:${await freePort()}` } });
   await call(socket, 'POST', '/1.0/storage-pools', { name: 'pool', driver: 'dir' });
   await call(socket, 'PUT', '/1.0/profiles/default', { devices: { root } });
   await call(socket, 'POST', '/1.0/instances', { name: 'one', source: { type: 'none' } });
@@ -76,8 +74,6 @@ async function sendCommonRequests(socket) {
   await call(socket, 'GET', '/1.0/instances?recursion=2');
   await call(socket, 'PUT', '/1.0/instances/one/state', { action: 'stop', force: true });
   await call(socket, 'DELETE', '/1.0/instances/one');
-  await call(socket, 'PUT', '/1.0/cluster', { server_name: 'one', enabled: true });
-  await call(socket, 'GET', '/1.0/cluster/members?recursion=1');
 }
 
 /**
@@ -92,12 +88,4 @@ async function call(socketPath, method, path, body) {
   const { error, operation } = /** @type {{ error?: string, operation?: string }} */ (await json(response));
   if (error) throw new Error(`${method} ${path}: ${error}`);
   if (operation) await call(socketPath, 'GET', `${operation}/wait`);
-}
-
-async function freePort() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = /** @type {import('node:net').AddressInfo} */ (server.address());
-  await once(server.close(), 'close');
-  return port;
 }

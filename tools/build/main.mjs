@@ -60,7 +60,6 @@ const BUNDLES = [
       'incusd-main.cjs',
       'incusd-main.cache',
       'incusd-raft.cjs',
-      'incusd-raft.cache',
       'incusd-documents.cjs',
       'incusd-etcd.cjs',
       'incusd-webauthn.cjs',

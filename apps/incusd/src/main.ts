@@ -42,9 +42,6 @@ import { openMemberFormats } from './config/format-file.js';
 import { refuseForeignState } from './config/foreign-state.js';
 import { USAGE } from './usage.js';
 import { VERSION } from './config/version.js';
-import { DaemonMetrics } from './metrics/daemon-metrics.js';
-import { IdleHeap } from './metrics/idle-heap.js';
-import { pauseOptimizer, resumeOptimizer } from './optimizer.js';
 import { startFeatures, stopFeatures } from './start-order.js';
 import { type MemberPhase, noteOf } from './member/presence.js';
 import { ShutdownEvacuation } from './evacuation/shutdown-evacuation.js';
@@ -173,9 +170,7 @@ async function runDaemon(given: Flags): Promise<void> {
   const afterMaintenance = new AfterMaintenance(store, local, log);
   afterMaintenance.start();
   const base = { settings, log, store, local, lifecycle, certificate, identity, logs, memberName, thisMember, reserve };
-  pauseOptimizer();
   const { http, handlers, peers, router, failureDetector, config, peerEvents, traffic } = await createApplication(base);
-  resumeOptimizer();
   failureDetector.start(store);
   const numberOf = (key: 'cluster.max_voters' | 'cluster.max_standby'): number => Number(config().text(key));
   const roles = new RolesReconciler(store, peers, () => numberOf('cluster.max_voters'), log);
@@ -197,10 +192,6 @@ async function runDaemon(given: Flags): Promise<void> {
   peerEvents.start();
   store.readPatienceMs = 0;
   endReserveUse();
-  const idleHeap = new IdleHeap();
-  http.nest.get(DaemonMetrics).onWork(() => idleHeap.noteWork());
-  // A start is work, too.
-  idleHeap.noteWork();
   const evacuation = http.nest.get(ShutdownEvacuation);
   lifecycle.beforeHostStop = () => {
     if (!evacuation.isWanted) return undefined;

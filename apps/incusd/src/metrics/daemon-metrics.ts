@@ -23,7 +23,6 @@ export class DaemonMetrics {
   private readonly registry = new Registry();
   private readonly startedAtMs = clock.nowMs() - process.uptime() * 1000;
   private readonly delay = new LoopDelay();
-  private workListener = (): void => undefined;
   private readonly answers: Histogram;
   private readonly requests: Counter;
 
@@ -55,15 +54,9 @@ export class DaemonMetrics {
     health.addTo(this.registry);
   }
 
-  /** Called whenever there is something to do. */
-  onWork(listener: () => void): void {
-    this.workListener = listener;
-  }
-
   /** A request or a change has come. */
   noteWork(): void {
     this.delay.noteWork();
-    this.workListener();
   }
 
   /** @param route As it is declared, with names for its parts: there are a limited number of them. */

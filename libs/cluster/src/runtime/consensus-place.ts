@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
+import { Worker } from 'node:worker_threads';
 import type { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { finalFault } from './final-fault.js';
 import { NoTransport } from './transport/no-transport.js';
-import { createWorker, prepareWorker, takePreloadedWorker } from './worker-thread.js';
 import { Consensus } from './worker/consensus.js';
 import type { FromWorker, ToWorker } from './worker/protocol.js';
 
@@ -27,6 +27,9 @@ export interface ConsensusEvents {
   ended(): void;
 }
 
+/** Three spaces of 4 MiB, as `bin/incusd` sets for the main thread. The default is four times as much. */
+const YOUNG_MIB = 12;
+
 /**
  * A thread of its own: nothing that the API does may cost an election, and no disk that hesitates a heartbeat.
  * @param url Where its code is. Undefined: where the build put it.
@@ -34,7 +37,7 @@ export interface ConsensusEvents {
 export const inAnotherThread =
   (url?: URL): FindPlace =>
   (events) => {
-    const worker = (url === undefined ? takePreloadedWorker() : undefined) ?? createWorker(url ?? findWorker());
+    const worker = new Worker(url ?? findWorker(), { name: 'raft', resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB } });
     const failed = (error: unknown): void => events.failed(finalFault('The thread of the cluster log failed', error));
     worker.on('message', (messages: readonly FromWorker[]) => events.heard(messages));
     worker.on('messageerror', failed);
@@ -68,12 +71,9 @@ export const inThisThread: FindPlace = (events) => {
   return { soon: queueMicrotask, post, terminate: () => consensus.abandon() };
 };
 
-/** Begins to load the thread of the next log that has other members. @returns Ends that thread unless a log has taken it. */
-export const prepareThread = (): (() => void) => prepareWorker(findWorker());
-
-/** In a bundle, the daemon's launcher, which loads the worker. Otherwise the compiled worker. */
+/** The bundled worker beside the daemon, or else the compiled one. */
 function findWorker(): URL {
-  const candidates = ['./incusd.cjs', './worker/main.js', '../../dist/runtime/worker/main.js'].map(
+  const candidates = ['./incusd-raft.cjs', './worker/main.js', '../../dist/runtime/worker/main.js'].map(
     (path) => new URL(path, import.meta.url),
   );
   const found = candidates.find((url) => existsSync(url));

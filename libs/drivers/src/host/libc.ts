@@ -39,8 +39,6 @@ export interface Libc {
   sendDescriptor(socket: number, message: Buffer, descriptor: number): number;
   /** Ends this process at once. `process.exit` waits for the threads of the pool, also for one that waits for a silent disk. */
   exitNow(status: number): void;
-  /** Takes pages out of this process's memory. Those of files come back when they are used. */
-  forget(address: bigint, bytes: number): void;
   /** Gives a file blocks up to a length without writing them, in a thread of its own. @returns Whether it worked. */
   allocate(fd: number, bytes: number): Promise<boolean>;
   /** Frees a range of a file, which then reads as zeros, in a thread of its own. @returns Whether it worked. */
@@ -68,7 +66,6 @@ const MNT_DETACH = 2;
 const MS_RDONLY = 1;
 const MS_REMOUNT = 32;
 const MS_BIND = 4096;
-const MADV_DONTNEED = 4;
 const UMOUNT_NOFOLLOW = 8;
 const ENXIO = 6;
 /** The same on all architectures. glibc has functions for them only since 2.36. */
@@ -102,7 +99,6 @@ export function libc(): Libc {
   });
   const sendmsg = self.func('sendmsg', 'long', ['int', koffi.pointer(header), 'int']);
   const exitNow = self.func('_exit', 'void', ['int']);
-  const madvise = self.func('madvise', 'int', ['uint64_t', 'size_t', 'int']);
   const mount = self.func('mount', 'int', ['str', 'str', 'str', 'unsigned long', 'str']);
   const unmount = self.func('umount2', 'int', ['str', 'int']);
   const allocate = self.func('fallocate', 'int', ['int', 'int', 'int64_t', 'int64_t']);
@@ -117,7 +113,6 @@ export function libc(): Libc {
       (await inThread(mount, source, path, '', MS_BIND, '')) && inThread(mount, '', path, '', MS_REMOUNT | MS_BIND | MS_RDONLY, ''),
     unmount: (path, lazily) => inThread(unmount, path, UMOUNT_NOFOLLOW | (lazily ? MNT_DETACH : 0)),
     exitNow: (status) => void exitNow(status),
-    forget: (address, bytes) => void madvise(address, bytes, MADV_DONTNEED),
     getsockopt: (fd, level, name, value) => (getsockopt(fd, level, name, value, [value.length]) === 0 ? 0 : koffi.errno()),
     setsockopt: (fd, level, name, value) => (setsockopt(fd, level, name, value, value.length) === 0 ? 0 : koffi.errno()),
     socketName: (fd) => {

@@ -3,7 +3,6 @@ import { invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { ClusterPut } from '@incus/api/cluster/cluster.js';
 import { decodeJoinToken } from '@incus/client/join-token.js';
-import { prepareThread } from '@incus/cluster/runtime/consensus-place.js';
 import type { Store } from '@incus/db/store/store.js';
 import { asksForWitness } from '@incus/api/cluster/witness.js';
 import type { Caller } from '../../access/caller.js';
@@ -64,7 +63,6 @@ export class ClusterJoin {
       content: this.store.readNow((view) => contentOf(view, this.thisMember)),
     };
     const own = this.store.readNow((view) => ownPartsOf(view, this.thisMember));
-    const discardThread = prepareThread();
     try {
       await Undo.run(async (undo) => {
         const attempt = { caller, put, operation, introducers, application, own };
@@ -73,7 +71,6 @@ export class ClusterJoin {
       });
     } finally {
       introducers.close();
-      discardThread();
     }
   }
 }

@@ -1,6 +1,5 @@
 import { parentPort } from 'node:worker_threads';
 import { invariant } from '@incus/base/invariant.js';
-import { isDaemonLoaded } from '../worker-thread.js';
 import { Consensus } from './consensus.js';
 import { loadGrpc, openTransport } from './member-transport.js';
 import type { ToWorker } from './protocol.js';
@@ -16,5 +15,5 @@ const consensus = new Consensus({
   ended: () => port.close(),
 });
 port.on('message', (messages: readonly ToWorker[]) => consensus.hear(messages));
-// While the log is being opened. At the daemon's start V8 would reject the code caches of Node's modules now. `openTransport` reports a failure.
-if (isDaemonLoaded()) loadGrpc().catch(() => undefined);
+// While the log is being opened. `openTransport` reports a failure.
+loadGrpc().catch(() => undefined);
