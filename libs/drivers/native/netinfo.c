@@ -132,10 +132,12 @@ void json_print_string(FILE *out, const char *text)
 	for (; *text != '\0'; text++) {
 		unsigned char byte = (unsigned char)*text;
 
-		if (byte < 0x20 || byte >= 0x7f || byte == '"' || byte == '\\')
+		if (byte == '\n')
+			fputs_unlocked("\\n", out);
+		else if (byte < 0x20 || byte >= 0x7f || byte == '"' || byte == '\\')
 			fprintf(out, "\\u%04x", byte);
 		else
-			fputc(byte, out);
+			putc_unlocked(byte, out);
 	}
 	fputc('"', out);
 }
@@ -168,15 +170,13 @@ static void print_link(FILE *out, const struct collection *all, const struct lin
 
 void netinfo_print(FILE *out)
 {
-	struct collection all = {
-		.links = calloc(LINKS_MAX, sizeof(struct link)),
-		.addresses = calloc(ADDRESSES_MAX, sizeof(struct address)),
-	};
+	static struct link links[LINKS_MAX];
+	static struct address addresses[ADDRESSES_MAX];
+	struct collection all = { .links = links, .addresses = addresses };
 	int netlink = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
 
 	fputc('{', out);
-	if (all.links != NULL && all.addresses != NULL && netlink >= 0 && dump(netlink, RTM_GETLINK, &all) &&
-	    dump(netlink, RTM_GETADDR, &all)) {
+	if (netlink >= 0 && dump(netlink, RTM_GETLINK, &all) && dump(netlink, RTM_GETADDR, &all)) {
 		for (size_t i = 0; i < all.link_count; i++) {
 			if (i > 0)
 				fputc(',', out);
@@ -186,6 +186,4 @@ void netinfo_print(FILE *out)
 	fputc('}', out);
 	if (netlink >= 0)
 		close(netlink);
-	free(all.links);
-	free(all.addresses);
 }

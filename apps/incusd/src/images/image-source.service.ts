@@ -6,7 +6,14 @@ import { withSource } from '@incus/api/images/image-updates.js';
 import type { InstanceSource } from '@incus/api/instances/instance.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { getImageAlias } from '@incus/db/repositories/images/images-aliases.repository.js';
-import { getImage, type ImageOrigin, type ImageRecord, listImages, touchImage } from '@incus/db/repositories/images/images.repository.js';
+import {
+  findImage,
+  getImage,
+  type ImageOrigin,
+  type ImageRecord,
+  listImages,
+  touchImage,
+} from '@incus/db/repositories/images/images.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -25,6 +32,8 @@ import { originOf } from './remote/image-origins.js';
 import type { RemotePlace } from './remote/remote-server.js';
 import { RemoteServers } from './remote/remote-servers.js';
 import { withStoredLogin } from './remote/stored-login.js';
+
+const LAST_USE_PRECISION_MS = 60_000;
 
 /** What instances are made from. */
 @Injectable()
@@ -96,7 +105,10 @@ export class ImageSourceService implements ImageSource {
     };
   }
 
+  /** Images expire by days, so many launches of one image share a write. */
   async used(project: string, fingerprint: string): Promise<void> {
+    const ageMs = clock.nowMs() - Date.parse(this.store.readNow((view) => findImage(view, project, fingerprint))?.lastUsedAt ?? '');
+    if (ageMs >= 0 && ageMs < LAST_USE_PRECISION_MS) return;
     const usedAt = clock.timestamp();
     await this.store.transaction((tx) => touchImage(tx, project, fingerprint, usedAt));
   }

@@ -79,8 +79,7 @@ export class TrustedClock implements Clock {
 
   /** How far a distrusted system time is ahead; negative if it is behind. 0 while it is trusted. */
   jumpMs(): number {
-    this.reviewed();
-    return this.jump();
+    return this.jump(this.reviewed());
   }
 
   /** A loop that deletes what has expired. @param failure The message in the log. */
@@ -114,8 +113,8 @@ export class TrustedClock implements Clock {
     return this.bootedMs === undefined ? undefined : this.bootedMs + this.host.uptimeMs();
   }
 
-  private jump(): number {
-    const offMs = clock.nowMs() - (this.expectedMs() ?? clock.nowMs());
+  private jump(expectedMs = this.expectedMs()): number {
+    const offMs = clock.nowMs() - (expectedMs ?? clock.nowMs());
     return offMs < -CLOCK_TOLERANCE_MS || offMs > CLOCK_TOLERANCE_MS + this.unknownMs ? offMs : 0;
   }
 
@@ -123,13 +122,15 @@ export class TrustedClock implements Clock {
   private reviewed(): number | undefined {
     const isAlone = this.options.others.count() === 0;
     if (this.bootedMs === undefined && isAlone) this.trust(clock.nowMs());
-    if (this.unknownMs > 0 && this.host.uptimeMs() > SYNCHRONIZING_MS && isAlone) this.followSystemTime();
-    const isSure = this.bootedMs !== undefined && this.unknownMs === 0 && this.jump() === 0;
-    if (this.host.uptimeMs() - this.reviewedAtMs >= (isSure || isAlone ? REVIEW_MS : REVIEW_IN_DOUBT_MS)) {
-      this.reviewedAtMs = this.host.uptimeMs();
+    const uptimeMs = this.host.uptimeMs();
+    if (this.unknownMs > 0 && uptimeMs > SYNCHRONIZING_MS && isAlone) this.followSystemTime();
+    const expectedMs = this.bootedMs === undefined ? undefined : this.bootedMs + uptimeMs;
+    const isSure = expectedMs !== undefined && this.unknownMs === 0 && this.jump(expectedMs) === 0;
+    if (uptimeMs - this.reviewedAtMs >= (isSure || isAlone ? REVIEW_MS : REVIEW_IN_DOUBT_MS)) {
+      this.reviewedAtMs = uptimeMs;
       void this.reviews.now();
     }
-    return this.expectedMs();
+    return expectedMs;
   }
 
   private async review(): Promise<void> {

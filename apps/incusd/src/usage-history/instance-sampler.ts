@@ -16,7 +16,7 @@ import { now, UsageMeter } from './usage-meter.js';
 import { historyKeyOf, type UsageStore, UsageStoreOf } from './usage-store.js';
 
 /** With more running instances, each is read only in every second round, in every third, and so on. */
-const PER_ROUND = 250;
+const PER_ROUND = 100;
 /** A new instance is read in every round until it has rates. */
 const FIRST_READINGS = 2;
 

@@ -1,7 +1,7 @@
 import { renameSync, writeFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ProcessIdentity } from '../host/kernel/detached.js';
+import { readSmallFile } from '../host/files/if-present.js';
 
 /** The processes of a running instance. For a container, `incus-sidecar hook … start` records them. */
 export interface RunRecord {
@@ -11,13 +11,7 @@ export interface RunRecord {
 
 /** @returns undefined when the container was never started or has been released. */
 export async function readRunRecord(runDir: string, key: string): Promise<RunRecord | undefined> {
-  let text: string;
-  try {
-    text = await readFile(join(runDir, key, 'init'), 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
-  }
+  const text = readSmallFile(join(runDir, key, 'init')) ?? '';
   const match = /^(\d+) (\d+) (\d+) (\d+)\n$/.exec(text);
   if (match === null) return undefined;
   const [, init, initStart = '', monitor, monitorStart = ''] = match;

@@ -23,6 +23,6 @@ export class InstanceTemplates {
     };
     const due: TemplateTrigger[] = [...TRIGGERS.filter((trigger) => trigger === instance.config['volatile.apply_template']), 'start'];
     if (!INSTANCE_TYPES[instance.type].sharesKernel) return renderForAgent(spec.volumePath, due, subject);
-    for (const trigger of due) await applyTemplates(spec.volumePath, trigger, subject);
+    await applyTemplates(spec.volumePath, due, subject);
   }
 }

@@ -88,7 +88,7 @@ test('a change that cannot be stored moves everything back', async () => {
   expect([notes(), existsSync(at('images.old'))]).toEqual([[], false]);
 });
 
-test('a move waits for readers and writers, including nested ones', async () => {
+test('a move waits for readers and writers, including nested ones, and later ones wait for the move', async () => {
   const folders = slice.get(DaemonFolders);
   const order: string[] = [];
   let leave: () => void = () => undefined;
@@ -96,10 +96,15 @@ test('a move waits for readers and writers, including nested ones', async () => 
     await new Promise<void>((resolve) => (leave = resolve));
     await folders.use('images', async () => void order.push('used'));
   });
-  const moved = folders.closed('images', async () => void order.push('moved'));
-  const late = folders.use('images', async () => void order.push('late'));
+  let late: Promise<void> | undefined;
+  const moved = folders.closed('images', async () => {
+    late = folders.use('images', async () => void order.push('late'));
+    await new Promise(setImmediate);
+    order.push('moved');
+  });
   leave();
-  await Promise.all([inside, moved, late]);
+  await Promise.all([inside, moved]);
+  await late;
   expect(order).toEqual(['used', 'moved', 'late']);
 });
 

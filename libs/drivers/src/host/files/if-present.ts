@@ -1,5 +1,6 @@
 /** The one place that decides which errors mean that a file is missing. Every other error, such as EIO or EACCES, is reported. */
 
+import { readFileSync, statSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 
 /** Whether the error says that a file, or a directory on the way to it, does not exist. */
@@ -30,3 +31,13 @@ export async function ifInstalled<T>(ran: Promise<T>): Promise<T | undefined> {
 
 /** Follows links. */
 export const isPresent = async (path: string): Promise<boolean> => (await ifPresent(access(path).then(() => true))) ?? false;
+
+/** For a record in the daemon's own directories, which is often missing: an error costs more than the read. @returns Undefined if it is */
+export function readSmallFile(path: string): string | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false }) === undefined ? undefined : readFileSync(path, 'utf8');
+  } catch (error) {
+    if (isMissing(error)) return undefined;
+    throw error;
+  }
+}

@@ -1,4 +1,5 @@
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { rename, writeFile } from 'node:fs/promises';
+import { readSmallFile } from './if-present.js';
 
 /** Records of what a driver has changed on the host, by which a later daemon undoes it. They need not survive a reboot: the changes do not. */
 
@@ -10,10 +11,7 @@ export async function writeRecord(path: string, record: object): Promise<void> {
 
 /** @returns Undefined where there is none. */
 export async function readRecord<T>(path: string): Promise<T | undefined> {
-  const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return '';
-    throw error;
-  });
+  const text = readSmallFile(path) ?? '';
   // A power cut can leave a file without its content.
   return text === '' || text.startsWith('\0') ? undefined : (JSON.parse(text) as T);
 }

@@ -23,6 +23,11 @@ interface Place {
   readonly name: string;
 }
 
+/** The end of a walk, and what has its name there. */
+interface Found extends Place {
+  readonly stats: Stats | undefined;
+}
+
 /**
  * Files below a directory whose content is hostile, such as the root file system of a container. Absolute links start at
  * that directory and `..` ends there, as they would for a process inside, so nothing leads out.
@@ -60,13 +65,13 @@ export class ConfinedTree {
 
   /** Undefined when nothing has this name. Links are followed. */
   async stat(path: string): Promise<Stats | undefined> {
-    return this.at(path, undefined, async (place) => (place === undefined ? undefined : await lstatIn(place)));
+    return this.at(path, undefined, async (place) => place?.stats);
   }
 
   /** @throws Fault `invalid` when it is no regular file or larger than `bytesMax` */
   async readFile(path: string, bytesMax: number): Promise<Buffer | undefined> {
     return this.at(path, undefined, async (place) => {
-      const found = place === undefined ? undefined : await lstatIn(place);
+      const found = place?.stats;
       if (place === undefined || found === undefined) return undefined;
       if (!found.isFile()) throw invalid(`Not a regular file: ${path}`);
       // O_NONBLOCK: it may have become a fifo since.
@@ -95,7 +100,7 @@ export class ConfinedTree {
   async writeFile(path: string, content: string, created: NewFile): Promise<void> {
     await this.at(path, created, async (place) => {
       if (place === undefined) throw invalid(`Cannot create ${path}`);
-      const found = await lstatIn(place);
+      const found = place.stats;
       if (found === undefined) return await createFile(place, content, created);
       if (!found.isFile()) throw invalid(`Not a regular file: ${path}`);
       const file = await open(inside(place), constants.O_WRONLY | constants.O_TRUNC | constants.O_NOFOLLOW | constants.O_NONBLOCK);
@@ -141,7 +146,7 @@ export class ConfinedTree {
   }
 
   /** Runs `work` with the place of the path; with undefined when a directory on the way is missing and not to be made. */
-  private async at<T>(path: string, make: NewFile | undefined, work: (place: Place | undefined) => Promise<T>): Promise<T> {
+  private async at<T>(path: string, make: NewFile | undefined, work: (place: Found | undefined) => Promise<T>): Promise<T> {
     const walk = new Walk(this.root, make !== undefined);
     try {
       return await work(await walk.to(path));
@@ -197,7 +202,7 @@ class Walk {
     for (const handle of this.stack) await handle.close();
   }
 
-  async to(path: string): Promise<Place | undefined> {
+  async to(path: string): Promise<Found | undefined> {
     const pending = componentsOf(path).reverse();
     for (let name = pending.pop(); name !== undefined; name = pending.pop()) {
       if (name === '..') {
@@ -210,7 +215,7 @@ class Walk {
         pending.push(...(await this.follow(place)).reverse());
         continue;
       }
-      if (pending.length === 0) return place;
+      if (pending.length === 0) return { ...place, stats: found };
       if (!(await this.enter(place, found, path))) return undefined;
     }
     throw invalid(`Not a file: ${path}`);

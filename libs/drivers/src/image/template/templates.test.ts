@@ -40,7 +40,7 @@ async function apply(
 ): Promise<void> {
   await writeFile(join(volume, 'metadata.yaml'), JSON.stringify({ templates }));
   for (const [name, text] of Object.entries(files)) await writeFile(join(volume, 'templates', name), text);
-  await applyTemplates(volume, trigger, SUBJECT);
+  await applyTemplates(volume, [trigger], SUBJECT);
 }
 const inside = (path: string): Promise<string> => readFile(join(volume, 'rootfs', path), 'utf8');
 const one = (path: string, more: object = {}): Record<string, object> => ({
@@ -83,9 +83,9 @@ describe('what an image asks for', () => {
   });
 
   test('nothing, when there is nothing to do', async () => {
-    await applyTemplates(volume, 'start', SUBJECT);
+    await applyTemplates(volume, ['start'], SUBJECT);
     await writeFile(join(volume, 'metadata.yaml'), 'architecture: anything\n');
-    await applyTemplates(volume, 'start', SUBJECT);
+    await applyTemplates(volume, ['start'], SUBJECT);
   });
 });
 
@@ -128,7 +128,7 @@ describe('refused', () => {
   test('templates that are missing or lead elsewhere', async () => {
     await expect(apply(one('/a'), {})).rejects.toThrow('Failed to apply template "/a": Failed to read template file');
     await symlink(`${outside}/secret`, join(volume, 'templates/t.tpl'));
-    await expect(applyTemplates(volume, 'create', SUBJECT)).rejects.toThrow('Failed to read template file');
+    await expect(applyTemplates(volume, ['create'], SUBJECT)).rejects.toThrow('Failed to read template file');
     await expect(apply(one('/a', { template: '../metadata.yaml' }), {})).rejects.toThrow('Failed to read template file');
     expect(await readdir(join(volume, 'rootfs'))).toEqual(['etc']);
   });

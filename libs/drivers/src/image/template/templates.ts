@@ -34,8 +34,9 @@ const TEMPLATE_BYTES_MAX = 1024 * 1024;
  * @param volumePath Directory of the volume. Files get the ids they have inside: root file systems are idmapped.
  * @throws Fault naming the template that failed
  */
-export async function applyTemplates(volumePath: string, trigger: TemplateTrigger, subject: TemplateSubject): Promise<void> {
-  const due = await dueTemplates(volumePath, [trigger]);
+export async function applyTemplates(volumePath: string, triggers: readonly TemplateTrigger[], subject: TemplateSubject): Promise<void> {
+  const templates = await templatesOf(volumePath);
+  const due = triggers.flatMap((trigger) => dueTemplates(templates, [trigger]));
   if (due.length === 0) return;
   await ConfinedTree.use(join(volumePath, 'rootfs'), (rootfs) =>
     forEachTemplate(volumePath, due, async (one, sources) => {
@@ -57,7 +58,7 @@ export async function renderForAgent(volumePath: string, triggers: readonly Temp
   await mkdir(dirname(folder), { recursive: true, mode: 0o700 });
   // This refuses a link, which an imported volume may have in its place.
   await ConfinedTree.use(dirname(folder), () => rm(folder, { recursive: true, force: true }));
-  const due = await dueTemplates(volumePath, triggers);
+  const due = dueTemplates(await templatesOf(volumePath), triggers);
   if (due.length === 0) return;
   await mkdir(folder, { mode: 0o700 });
   // By number: one template may serve several paths, each with its own result.
@@ -79,11 +80,15 @@ interface DueTemplate {
   readonly trigger: TemplateTrigger;
 }
 
-/** Each with the last of the triggers that it is for. */
-async function dueTemplates(volumePath: string, triggers: readonly TemplateTrigger[]): Promise<DueTemplate[]> {
+type Templates = Readonly<Record<string, ImageMetadataTemplate | null>>;
+
+async function templatesOf(volumePath: string): Promise<Templates> {
   const file = await ConfinedTree.use(volumePath, (volume) => volume.readFile('metadata.yaml', METADATA_BYTES_MAX));
-  if (file === undefined) return [];
-  const { templates } = await readDocument('imageMetadata', file);
+  return file === undefined ? {} : (await readDocument('imageMetadata', file)).templates;
+}
+
+/** Each with the last of the triggers that it is for. */
+function dueTemplates(templates: Templates, triggers: readonly TemplateTrigger[]): DueTemplate[] {
   return Object.entries(templates).flatMap(([path, template]) => {
     const trigger = triggers.findLast((one) => template?.when.includes(one));
     return template === null || trigger === undefined ? [] : [{ path, template, trigger }];

@@ -1,5 +1,5 @@
-import { constants, lstatSync } from 'node:fs';
-import { chown, mkdir, open, readdir, rename, rm, rmdir } from 'node:fs/promises';
+import { chownSync, constants, lstatSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
+import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { instanceCredentials } from '@incus/api/instances/systemd-credentials.js';
@@ -35,9 +35,9 @@ export class CredentialFiles {
   async mountedFor(spec: ContainerSpec, start: (mount: MountSpec) => Promise<void>): Promise<void> {
     const { uid, gid } = rootOf(spec.idmap);
     await this.remove();
-    await mkdir(this.staged, { recursive: true, mode: 0o711 });
-    await mkdir(this.directory, { mode: 0o100 });
-    await chown(this.directory, uid, gid);
+    mkdirSync(this.staged, { recursive: true, mode: 0o711 });
+    mkdirSync(this.directory, { mode: 0o100 });
+    chownSync(this.directory, uid, gid);
     await this.write(spec, { uid, gid });
     await bindReadOnly(this.directory, this.staged);
     try {
@@ -45,7 +45,7 @@ export class CredentialFiles {
       await start({ device: 'credentials', source: this.staged, target: CREDENTIALS_DIRECTORY, ...flags });
     } finally {
       await unmountFileSystem(this.staged);
-      await rmdir(this.staged);
+      rmdirSync(this.staged);
     }
   }
 
@@ -80,6 +80,6 @@ export class CredentialFiles {
       await rename(next, join(this.directory, name));
     }
     const wanted = new Set(credentials.map(({ name }) => name));
-    for (const name of await readdir(this.directory)) if (!wanted.has(name)) await rm(join(this.directory, name));
+    for (const name of readdirSync(this.directory)) if (!wanted.has(name)) await rm(join(this.directory, name));
   }
 }

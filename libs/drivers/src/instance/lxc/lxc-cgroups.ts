@@ -1,8 +1,6 @@
-import { readFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
-import { ifPresent } from '../../host/files/if-present.js';
 import {
   containerGroups,
   type ContainerGroups,
@@ -14,6 +12,7 @@ import {
 } from '../../host/kernel/cgroup.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { runOk } from '../../host/programs/process.js';
+import { readKernelFile } from '../../host/usage/usage-counters.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { groupsBelow, hasAllowList, mountedDeviceRules } from './device-access.js';
 import { ALLOWED_DEVICES, nodeRules } from './lxc-config.js';
@@ -27,13 +26,8 @@ const GROUPS_WAIT_MS = 2_000;
 const GROUPS_POLL_MS = 5;
 
 /** A process that has exited has no cgroups. */
-export async function groupsOf(cgroups: HostFacts['cgroups'], { pid }: ProcessIdentity): Promise<ContainerGroups> {
-  const text = await ifPresent(readFile(`/proc/${pid}/cgroup`, 'utf8')).catch((error: NodeJS.ErrnoException) => {
-    // It ended between the opening and the reading.
-    if (error.code !== 'ESRCH') throw error;
-  });
-  return containerGroups(cgroups, text ?? '');
-}
+export const groupsOf = (cgroups: HostFacts['cgroups'], { pid }: ProcessIdentity): ContainerGroups =>
+  containerGroups(cgroups, readKernelFile(`/proc/${pid}/cgroup`) ?? '');
 
 /** LXC forgets its monitor's group when a start fails early; the monitor itself may need a moment to end. */
 export async function removeGroups(cgroups: HostFacts['cgroups'], key: string): Promise<void> {
@@ -57,8 +51,9 @@ export async function writeLimits(
 }
 
 /** CPUs a container was given, as far as its groups tell; undefined when it has all. */
-export async function givenCpus({ cgroups, onlineCpus }: HostFacts, groups: ContainerGroups): Promise<readonly number[] | undefined> {
-  const set = await readGroup(controllerDir(cgroups, groups, 'cpuset'), 'cpuset.cpus');
+export function givenCpus({ cgroups, onlineCpus }: HostFacts, groups: ContainerGroups): readonly number[] | undefined {
+  const dir = controllerDir(cgroups, groups, 'cpuset');
+  const set = dir === undefined ? undefined : readKernelFile(`${dir}/cpuset.cpus`)?.trim();
   if (set === undefined || set === '') return undefined;
   const cpus = parseNumberRanges(set);
   return onlineCpus.every((cpu) => cpus.includes(cpu)) ? undefined : cpus;

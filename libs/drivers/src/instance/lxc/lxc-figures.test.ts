@@ -11,7 +11,7 @@ const host = {
     ['259:0', 'nvme0n1'],
     ['7:1', 'loop1'],
   ]),
-  mounts: [],
+  mounts: new Map(),
   memoryBytes: 1000,
   cpus: 4,
 };

@@ -11,7 +11,8 @@ import type { AgentInterface } from './sidecar-agent.js';
 export interface HostFigures {
   /** Names of block devices by `major:minor`. */
   readonly devices: ReadonlyMap<string, string>;
-  readonly mounts: readonly MountEntry[];
+  /** By mount point; of several there, the last. */
+  readonly mounts: ReadonlyMap<string, MountEntry>;
   readonly memoryBytes: number;
   readonly cpus: number;
 }
@@ -23,16 +24,24 @@ export async function readHostFigures(memoryBytes: number, cpus: number): Promis
     const [major, minor, , name] = line.trim().split(/\s+/);
     if (name !== undefined && major !== 'major') devices.set(`${major ?? ''}:${minor ?? ''}`, name);
   }
-  return { devices, mounts: parseMountinfo(mountinfo), memoryBytes, cpus };
+  return { devices, mounts: new Map(parseMountinfo(mountinfo).map((mount) => [mount.mountPoint, mount])), memoryBytes, cpus };
 }
 
-/** Files that the figures are in, beside those of the instance's state. A controller has one of the two sets. */
+/** The files that the metrics come from. A controller has one of the two sets. */
 const V1_FILES: Readonly<Record<string, readonly string[]>> = {
   cpuacct: ['cpuacct.usage_all'],
-  memory: ['memory.stat', 'memory.oom_control'],
+  cpuset: ['cpuset.effective_cpus'],
+  memory: ['memory.stat', 'memory.oom_control', 'memory.usage_in_bytes', 'memory.limit_in_bytes', 'memory.memsw.usage_in_bytes'],
   blkio: ['blkio.throttle.io_service_bytes_recursive', 'blkio.throttle.io_serviced_recursive'],
+  pids: ['pids.current'],
 };
-const V2_FILES: Readonly<Record<string, readonly string[]>> = { memory: ['memory.stat', 'memory.events'], io: ['io.stat'] };
+const V2_FILES: Readonly<Record<string, readonly string[]>> = {
+  cpu: ['cpu.stat'],
+  cpuset: ['cpuset.cpus.effective'],
+  memory: ['memory.stat', 'memory.events', 'memory.current', 'memory.max', 'memory.swap.current'],
+  io: ['io.stat'],
+  pids: ['pids.current'],
+};
 
 /** Paths by file. */
 export function measuredFiles(layout: CgroupLayout, groups: ContainerGroups): ReadonlyMap<string, string> {
@@ -43,7 +52,7 @@ export function measuredFiles(layout: CgroupLayout, groups: ContainerGroups): Re
   ] as const) {
     for (const [controller, files] of Object.entries(set)) {
       const dir = controllerDir(layout, groups, controller);
-      if (dir === undefined || layout.controllers.get(controller)?.version !== version) continue;
+      if (dir === undefined || (layout.controllers.get(controller)?.version ?? 'v2') !== version) continue;
       for (const file of files) paths.set(file, `${dir}/${file}`);
     }
   }
@@ -76,6 +85,10 @@ const V2_MEMORY_LINES: Readonly<Record<string, string>> = {
   shmem: 'Shmem',
   file: 'Cached',
 };
+
+const lineStarts = (names: Readonly<Record<string, string>>): (readonly [start: string, name: string])[] =>
+  Object.entries(names).map(([line, name]) => [`\n${line} `, name]);
+const [V1_MEMORY, V2_MEMORY] = [lineStarts(MEMORY_LINES), lineStarts(V2_MEMORY_LINES)];
 
 export function figuresOf(
   figures: Figures,
@@ -115,11 +128,12 @@ function cpuSeconds(figures: Figures): InstanceFigures['cpuSeconds'] {
 
 function memoryBytes(figures: Figures, hostBytes: number): Record<string, number> {
   const text = figures('memory.stat') ?? '';
-  const names = /^total_cache /m.test(text) ? MEMORY_LINES : V2_MEMORY_LINES;
+  const lines = `\n${text}`;
   const found: Record<string, number> = {};
-  for (const [, line = '', value] of text.matchAll(/^(\w+) (\d+)$/gm)) {
-    const name = names[line];
-    if (name !== undefined) found[name] = Number(value);
+  // The file has up to 70 lines, of which these are a few.
+  for (const [line, name] of lines.includes('\ntotal_cache ') ? V1_MEMORY : V2_MEMORY) {
+    const at = lines.indexOf(line);
+    if (at >= 0) found[name] = Number.parseInt(lines.slice(at + line.length), 10);
   }
   found['Active'] = (found['Active_anon'] ?? 0) + (found['Active_file'] ?? 0);
   found['Inactive'] = (found['Inactive_anon'] ?? 0) + (found['Inactive_file'] ?? 0);
@@ -175,6 +189,9 @@ function network(device: string, { received, sent }: AgentInterface): NetworkFig
 export async function filesystemsOf(instance: MeasuredInstance, host: HostFigures): Promise<InstanceFigures['filesystems']> {
   const all = await Promise.all(
     instance.filesystems.map(async ({ source, mountpoint }) => {
+      const mount = mountOf(source, host.mounts);
+      // btrfs gives the figures of the whole pool for a subvolume, also for one with a quota.
+      if (mountpoint === '/' && mount?.type === 'btrfs' && mount.mountPoint !== source) return [];
       try {
         const own = await statfs(source);
         if (mountpoint === '/') {
@@ -182,7 +199,6 @@ export async function filesystemsOf(instance: MeasuredInstance, host: HostFigure
           // What is free may have changed between the two.
           if (own.type === around.type && own.blocks === around.blocks) return [];
         }
-        const mount = mountOf(source, host.mounts);
         const figures = {
           sizeBytes: own.blocks * own.bsize,
           freeBytes: own.bfree * own.bsize,
@@ -199,13 +215,7 @@ export async function filesystemsOf(instance: MeasuredInstance, host: HostFigure
   return all.flat();
 }
 
-/** The one with the longest mount point above the path; of several there, the last. */
-function mountOf(path: string, mounts: readonly MountEntry[]): MountEntry | undefined {
-  let found: MountEntry | undefined;
-  for (const mount of mounts) {
-    const { mountPoint } = mount;
-    const isAbove = path === mountPoint || path.startsWith(mountPoint === '/' ? '/' : `${mountPoint}/`);
-    if (isAbove && mountPoint.length >= (found?.mountPoint.length ?? 0)) found = mount;
-  }
-  return found;
+/** The nearest mount above the path. */
+function mountOf(path: string, mounts: HostFigures['mounts']): MountEntry | undefined {
+  return mounts.get(path) ?? (dirname(path) === path ? undefined : mountOf(dirname(path), mounts));
 }

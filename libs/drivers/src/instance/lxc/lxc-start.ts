@@ -1,4 +1,5 @@
-import { chmod, mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { chmod, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -110,7 +111,7 @@ async function tryToStart(
   const application = spec.init.application === undefined ? undefined : applicationFilesOf(paths, spec.key);
   const networkCommand = application === undefined ? undefined : dhcpCommand(paths.sidecarPath, application, spec);
   if (application !== undefined && networkCommand !== undefined) await saveDhcpCommand(application, networkCommand);
-  await writeFile(files.config, renderLxcConfig({ ...input, networkCommand }), { mode: 0o640 });
+  writeFileSync(files.config, renderLxcConfig({ ...input, networkCommand }), { mode: 0o640 });
   const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config] as const;
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' };
   // An abort does not kill the tool: its forked children would still start the container.
@@ -129,38 +130,32 @@ export async function startErrors(files: Pick<InstanceFiles, 'dir' | 'logFile' |
   return errors.length > 0 ? errors : toolErrorsIn(await readLog(files.startLog));
 }
 
+/** Small files of the daemon's own directories are written synchronously, which costs a tenth of a trip through the thread pool. */
 async function prepareFiles(paths: LxcPaths, spec: ContainerSpec): Promise<InstanceFiles> {
   const files = filesOf(paths, spec.key);
   const logs = join(paths.logDir, spec.key);
-  await Promise.all([
-    mkdir(files.dir, { recursive: true, mode: 0o700 }),
-    mkdir(logs, { recursive: true, mode: 0o700 }),
-    mkdir(paths.lxcPath, { recursive: true, mode: 0o711 }),
-  ]);
+  mkdirSync(files.dir, { recursive: true, mode: 0o700 });
+  mkdirSync(logs, { recursive: true, mode: 0o700 });
+  mkdirSync(paths.lxcPath, { recursive: true, mode: 0o711 });
   const wanted = spec.privileged ? [] : interceptionRules(spec.config);
   const rules = wanted.length > 0 && lackOfInterception() === undefined ? wanted : [];
   const profile = seccompProfile(spec.config, spec.architecture, rules);
   // raw.seccomp and the lists of system calls can leave nothing to intercept.
   const policy = rules.length > 0 && /^\s*\w+\s+notify\b/m.test(profile ?? '') ? interceptionPolicy(spec.config) : undefined;
-  await Promise.all([
-    // Files of the previous run must not be mistaken for those of this run.
-    rm(join(files.dir, 'init'), { force: true }),
-    rm(join(files.dir, 'fenced'), { force: true }),
-    spec.leaseEpoch === undefined ? rm(join(files.dir, 'leased'), { force: true }) : writeFile(join(files.dir, 'leased'), spec.leaseEpoch),
-    rm(files.filterCache, { force: true }),
-    policy === undefined ? rm(files.interceptPolicy, { force: true }) : writeFile(files.interceptPolicy, policy, { mode: 0o600 }),
-    rm(join(files.dir, 'intercept.socket'), { force: true }),
-    rm(files.interceptRecord, { force: true }),
-    rm(join(files.dir, BPFFS_ERRORS), { force: true }),
-    rm(files.datasets, { force: true }),
-    rm(files.startLog, { force: true }),
-    spec.init.application === undefined ? undefined : rm(applicationFilesOf(paths, spec.key).dhcpLog, { force: true }),
-    rm(files.consoleLogFile, { force: true }),
-    rm(`${files.consoleLogFile}.1`, { force: true }),
-    ifPresent(rename(files.logFile, `${files.logFile}.old`)),
-    profile === undefined || files.seccompProfile === undefined ? undefined : writeFile(files.seccompProfile, profile, { mode: 0o600 }),
-    // Only the container's root passes through, and it does so as the host's root: LXC opens the tree before it drops ids.
-    chmod(spec.volumePath, 0o100),
-  ]);
+  // Files of the previous run must not be mistaken for those of this run.
+  const present = new Set([files.dir, logs].flatMap((directory) => readdirSync(directory).map((name) => `${directory}/${name}`)));
+  const stale = [
+    ...['init', 'fenced', 'leased', 'intercept.socket', BPFFS_ERRORS].map((name) => `${files.dir}/${name}`),
+    ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets, files.startLog],
+    ...[files.consoleLogFile, `${files.consoleLogFile}.1`],
+  ].filter((path) => present.has(path));
+  if (spec.init.application !== undefined) stale.push(applicationFilesOf(paths, spec.key).dhcpLog);
+  await Promise.all(stale.map((path) => rm(path, { force: true })));
+  if (present.has(files.logFile)) await ifPresent(rename(files.logFile, `${files.logFile}.old`));
+  if (spec.leaseEpoch !== undefined) writeFileSync(join(files.dir, 'leased'), spec.leaseEpoch);
+  if (policy !== undefined) writeFileSync(files.interceptPolicy, policy, { mode: 0o600 });
+  if (profile !== undefined && files.seccompProfile !== undefined) writeFileSync(files.seccompProfile, profile, { mode: 0o600 });
+  // Only the container's root passes through, and it does so as the host's root: LXC opens the tree before it drops ids.
+  await chmod(spec.volumePath, 0o100);
   return profile === undefined ? { ...files, seccompProfile: undefined } : { ...files, isIntercepted: policy !== undefined };
 }

@@ -61,6 +61,7 @@ import { cpuState, figureFiles, memoryState, networkState, processCount, started
 import { cgroupUsage, containerTraffic } from './lxc-usage.js';
 import { requireFreeHostNames } from '../nics/host-names.js';
 import { NicHostSide } from '../nics/nic-host-side.js';
+import { hasOtherEnd } from '../nics/nic-traffic.js';
 import { readRunRecord, type RunRecord } from '../run-record.js';
 import type { Helper, RunningContainer } from './running-container.js';
 import { SidecarAgent } from './sidecar-agent.js';
@@ -165,7 +166,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       if (record === undefined) throw new Fault('internal', 'LXC did not report the process of the instance');
       if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
       await delegateDatasets(filesOf(this.paths, spec.key).datasets, record.init.pid, spec.datasets);
-      const container = await this.adopt(spec, record);
+      const container = this.adopt(spec, record);
       await container.interception?.ensure();
       if (oomPriorityOf(spec.config) !== 0) await setOomPriority(facts.cgroups, container, oomPriorityOf(spec.config));
       for (const mount of mounts) await this.sources.mounted(mount);
@@ -272,8 +273,8 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     const measured = await Promise.all(
       instances.map(async (instance): Promise<[number, InstanceFigures] | undefined> => {
         const container = await this.find(instance.spec);
-        if (container === undefined || !isRunning(container.record.init)) return undefined;
-        const paths = new Map([...figureFiles(cgroups, container.groups), ...measuredFiles(cgroups, container.groups)]);
+        if (container === undefined) return undefined;
+        const paths = measuredFiles(cgroups, container.groups);
         const look = await this.agent.look(container.record.init, [...paths.values()]);
         if (look === undefined) return undefined;
         const contents = new Map([...paths.keys()].map((file, index) => [file, look.files[index]?.trim()]));
@@ -290,7 +291,9 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     if (container === undefined) return undefined;
     const { record, groups } = container;
     const reading = { ...cgroupUsage(this.host().cgroups, groups, this.physical), ...containerTraffic(record.init.pid, nics) };
-    return isRunning(record.init) ? reading : undefined;
+    // Only these NICs are read through the process ID, which a different process may have by now.
+    const isOwn = nics.every(({ kind }) => hasOtherEnd(kind)) || isRunning(record.init);
+    return isOwn ? reading : undefined;
   }
 
   guestOf(connection: Socket): Guest | undefined {
@@ -420,12 +423,10 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
   }
 
   /** Starts watching a container, so that its stop is reported. */
-  private async adopt(ref: InstanceRef, record: RunRecord): Promise<RunningContainer> {
-    const [groups, monitorGroups] = await Promise.all([
-      groupsOf(this.host().cgroups, record.init),
-      groupsOf(this.host().cgroups, record.monitor),
-    ]);
-    const cpus = await givenCpus(this.host(), groups);
+  private adopt(ref: InstanceRef, record: RunRecord): RunningContainer {
+    const groups = groupsOf(this.host().cgroups, record.init);
+    const monitorGroups = groupsOf(this.host().cgroups, record.monitor);
+    const cpus = givenCpus(this.host(), groups);
     const known = this.running.get(ref.key);
     if (known !== undefined) return known;
     let settle = (): void => undefined;

@@ -142,7 +142,7 @@ export class NicHostSide {
       return { ...traceOf(nic), inner: nic.name, taken: isKnown ? before.taken : describeInterface(parent), settings };
     };
     const traces = (await Promise.all(nics.map(described))).filter(isTrace);
-    if (traces.length === 0) return rm(this.file, { force: true });
+    if (traces.length === 0) return recorded.length === 0 ? undefined : rm(this.file, { force: true });
     await mkdir(join(this.file, '..'), { recursive: true, mode: 0o700 });
     await writeRecord(this.file, traces);
   }
