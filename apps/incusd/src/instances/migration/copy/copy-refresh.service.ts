@@ -33,8 +33,11 @@ export class CopyRefresh {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @returns Undefined if the request is not a refresh of an existing instance. @throws Fault before an operation is created */
-  begin(caller: Caller, post: InstancesPost, name: string): Operation | undefined {
+  /**
+   * @param create Makes a new copy instead.
+   * @returns Undefined if the request is not a refresh of an existing instance. @throws Fault before an operation is created
+   */
+  begin(caller: Caller, post: InstancesPost, name: string, create: (signal: AbortSignal) => Promise<void>): Operation | undefined {
     const existing = post.source.refresh === true ? this.store.readNow((view) => findInstance(view, caller.project, name)) : undefined;
     if (existing === undefined) return undefined;
     const source = this.store.readNow((view) => findSource(view, sourceNameOf(caller, post)));
@@ -47,18 +50,22 @@ export class CopyRefresh {
       description: 'Creating instance',
       project: existing.project,
       resources: resourcesOf(existing),
-      run: (_operation, signal) =>
-        this.withLocks(source.instance.id, existing.id, () => {
+      run: async (_operation, signal) => {
+        const isDone = await this.withLocks(source.instance.id, existing.id, async () => {
+          if (this.refresh.isDeleted(existing.id)) return false;
           const current = this.copier.current(source);
           requireSameSource(post, source, current);
-          return this.carryOut(caller, post, existing.id, current, signal);
-        }),
+          await this.carryOut(caller, post, existing.id, current, signal);
+          return true;
+        });
+        if (!isDone) await create(signal);
+      },
     });
   }
 
   /** Takes the locks of both instances in the order of their IDs, so that two opposite refreshes cannot deadlock. */
-  private withLocks(source: number, target: number, work: () => Promise<void>): Promise<void> {
-    const lock = (id: number, inner: () => Promise<void>): Promise<void> =>
+  private withLocks<T>(source: number, target: number, work: () => Promise<T>): Promise<T> {
+    const lock = (id: number, inner: () => Promise<T>): Promise<T> =>
       this.runtime.exclusive(id, id === source ? 'snapshot' : 'restore', inner);
     const [first, second] = source < target ? [source, target] : [target, source];
     return lock(first, () => lock(second, work));

@@ -36,23 +36,30 @@ export class InstanceCopyService {
     if (source.name === '') throw invalid('Must specify a source instance');
     demandInstanceFiles(caller, source.project, source.name);
     const name = this.names.choose(caller.project, post.name);
-    const refresh = this.refresh.begin(caller, post, name);
+    const create = async (signal: AbortSignal): Promise<void> => (await this.prepare(caller, post, name))(signal);
+    const refresh = this.refresh.begin(caller, post, name, create);
     if (refresh !== undefined) return refresh;
-    const plan = await this.planner.plan(caller, post, name);
-    const releaseName = this.names.reserve(caller.project, name);
+    const run = await this.prepare(caller, post, name);
     return this.operations.begin(caller, {
       description: 'Creating instance',
       project: caller.project,
       resources: { instances: [link(caller.project, 'instances', name), link(source.project, 'instances', source.name)] },
-      run: async (_operation, signal) => {
-        try {
-          await this.runtime.exclusive(plan.source.instance.id, 'snapshot', () => this.carryOut(caller, post, plan, signal));
-        } finally {
-          releaseName();
-        }
-        if (post.start) await this.writer.start(caller, plan, signal);
-      },
+      run: (_operation, signal) => run(signal),
     });
+  }
+
+  /** Plans the copy and reserves its name. @returns The work, which releases the name */
+  private async prepare(caller: Caller, post: InstancesPost, name: string): Promise<(signal: AbortSignal) => Promise<void>> {
+    const plan = await this.planner.plan(caller, post, name);
+    const releaseName = this.names.reserve(caller.project, name);
+    return async (signal) => {
+      try {
+        await this.runtime.exclusive(plan.source.instance.id, 'snapshot', () => this.carryOut(caller, post, plan, signal));
+      } finally {
+        releaseName();
+      }
+      if (post.start) await this.writer.start(caller, plan, signal);
+    };
   }
 
   /** Must be called while holding the source's lock. */

@@ -5,7 +5,9 @@ import { dataVersionOf } from '@incus/api/instances/generation.js';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {
@@ -164,4 +166,16 @@ test('the volume of a copied or moved VM has the room that size.state gives it',
     ['pool', '2GiB'],
     ['other', '2GiB'],
   ]);
+});
+
+test('a refresh that waits behind the deletion of its target makes a new copy', async () => {
+  await done(copy('doomed', {}));
+  const id = slice.store.readNow((view) => getInstance(view, 'default', 'doomed').id);
+  let release = (): void => undefined;
+  const held = slice.get(InstanceRuntime).exclusive(id, 'describe', () => new Promise<void>((resolve) => (release = resolve)));
+  const deletion = await slice.ask('DELETE', '/1.0/instances/doomed');
+  const refresh = await copy('doomed', { refresh: true });
+  release();
+  await held;
+  expect([await slice.outcome(deletion), await slice.outcome(refresh), file('doomed')]).toEqual(['', '', 'now']);
 });

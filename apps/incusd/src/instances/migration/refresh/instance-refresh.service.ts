@@ -70,6 +70,11 @@ export class InstanceRefresh {
     @Inject(LiveUpdate) private readonly live: LiveUpdate,
   ) {}
 
+  /** A refresh that has waited behind the deletion of its target makes a new copy, like one that begins after it. */
+  isDeleted(id: number): boolean {
+    return this.store.readNow((view) => findInstanceById(view, id)) === undefined;
+  }
+
   /** Reads the instance again. @throws Fault `invalid` if it runs */
   target(id: number): InstanceRecord {
     const instance = this.store.readNow((view) => findInstanceById(view, id));

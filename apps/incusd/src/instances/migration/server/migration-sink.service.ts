@@ -14,6 +14,7 @@ import { PendingNames } from '../../core/pending-names.js';
 import { liveMigration } from '../live/live-migration.js';
 import { SinkCreation } from './sink-creation.js';
 import { SinkRefresh } from './sink-refresh.js';
+import type { SinkSteps } from './sink-transfer.js';
 import { resourcesOf } from '../../core/instance-resources.js';
 import { refuseMigratedDependents } from './no-dependents.js';
 
@@ -45,8 +46,8 @@ export class MigrationSinkService {
     const existing = post.source.refresh === true ? this.store.readNow((view) => findInstance(view, caller.project, name)) : undefined;
     if (existing !== undefined) demandInstanceRefresh(caller, name);
     if (existing !== undefined && isLive) throw invalid(`Live migration cannot refresh the existing VM "${name}". Use --stateless`);
-    const steps =
-      existing === undefined ? await this.creation.prepare(caller, post, name, known) : this.refresh.prepare(caller, post, existing);
+    const create = (): Promise<SinkSteps> => this.creation.prepare(caller, post, name, known);
+    const steps = existing === undefined ? await create() : this.refresh.prepare(caller, post, existing, create);
     return this.migrations.receive(caller, {
       description: 'Creating instance',
       project: caller.project,

@@ -27,13 +27,24 @@ export class SinkRefresh {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @throws Fault if the instance runs, or is on another member */
-  prepare(caller: Caller, post: InstancesPost, existing: InstanceRecord): SinkSteps {
-    if (existing.nodeId !== this.thisMember.id) throw instanceMoved();
-    this.refresh.target(existing.id);
+  /** @param create Prepares a new instance instead. @throws Fault if the instance runs, or is on another member */
+  prepare(caller: Caller, post: InstancesPost, { id, nodeId }: InstanceRecord, create: () => Promise<SinkSteps>): SinkSteps {
+    if (nodeId !== this.thisMember.id) throw instanceMoved();
+    this.refresh.target(id);
+    let creation: SinkSteps | undefined;
     return {
-      receive: (peer, operation, signal) =>
-        this.runtime.exclusive(existing.id, 'restore', () => this.receive(caller, post, existing.id, peer, operation, signal)),
+      receive: async (peer, operation, signal) => {
+        const isDone = await this.runtime.exclusive(id, 'restore', async () => {
+          if (this.refresh.isDeleted(id)) return false;
+          await this.receive(caller, post, id, peer, operation, signal);
+          return true;
+        });
+        if (isDone) return;
+        creation = await create();
+        await creation.receive(peer, operation, signal);
+      },
+      over: () => creation?.over?.(),
+      after: async (signal) => creation?.after?.(signal),
     };
   }
 
