@@ -1,6 +1,7 @@
 /** Measures the CPU time of an idle server, and how much a small change writes to its disk. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { cpus } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
@@ -24,6 +25,17 @@ export async function processorAtRest(pids, { settleMs = 25_000, measureMs = 30_
   const starts = pids.map((pid) => ({ pid, before: processorTime(pid) }));
   await pause(measureMs);
   return starts.map(({ pid, before }) => ((processorTime(pid) - before) / 1e6 / measureMs) * 100);
+}
+
+/** Waits for the background work that an earlier measurement has left, such as deletions and spare copies; at most half a minute. */
+export async function untilQuiet() {
+  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
+  spawnSync('sync');
+  for (let tries = 0; tries < 60; tries++) {
+    const before = idleMs();
+    await pause(500);
+    if (idleMs() - before > 0.85 * 500 * cpus().length) return;
+  }
 }
 
 /** A loop device in memory. The kernel's counters show how much a real disk would have to write. */

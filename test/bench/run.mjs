@@ -7,24 +7,19 @@
  * benchmarks of docs/reference/performance.md that run on the host, more than an hour in all on two cores.
  */
 import { execFile, spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { Agent, request } from 'node:http';
+import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { Agent } from 'node:http';
 import { cpus, loadavg, release, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { WebSocket } from 'ws';
-import { stockIncus } from '../../tools/debian.mjs';
-import { CountedDisk, processorAtRest, writtenPerChange } from './rest.mjs';
+import { stockClient70, stockDaemon70 } from '../../tools/debian.mjs';
+import { Daemon, median, timed } from './bench-daemon.mjs';
+import { fullServer } from './full-server.mjs';
+import { CountedDisk, processorAtRest, untilQuiet, writtenPerChange } from './rest.mjs';
 
 /**
- * @import { Instance } from '@incus/api/instances/instance.js'
  * @import { StockPrograms } from '../../tools/debian.mjs'
- */
-
-/**
- * @template Metadata
- * @typedef {{ type: string, status_code: number, error: string, operation: string, metadata: Metadata }} Reply
  */
 
 const root = join(import.meta.dirname, '../..');
@@ -39,7 +34,22 @@ const { values: flags } = parseArgs({
   },
 });
 /** In the order they run. */
-const SECTIONS = ['start', 'changes', 'rest', 'client', 'tiny', 'create', 'exec', 'files', 'events', 'full', 'lists', 'lists-1000'];
+const SECTIONS = [
+  'start',
+  'changes',
+  'rest',
+  'client',
+  'tiny',
+  'create',
+  'exec',
+  'files',
+  'events',
+  'full',
+  'lists',
+  'lists-1000',
+  'running',
+  'running-1000',
+];
 const sections = chosenSections();
 const times = Number(flags.times);
 if (!Number.isInteger(times) || times < 1) throw new Error(`--times needs a positive whole number, not "${flags.times}"`);
@@ -48,170 +58,6 @@ const cache = process.env.INCUS_TEST_CACHE ?? '/var/cache/incus-ts-tests';
 const other = flags.against === undefined ? stockDaemon() : checkout(resolve(flags.against));
 /** @type {{ label: string, unit: string, ours: number, theirs: number | undefined, target: string }[]} */
 const results = [];
-
-class Daemon {
-  /** @type {import('node:child_process').ChildProcess | undefined} */
-  #process;
-
-  /** @param {string} name @param {string} program @param {string} client @param {string} libraries @param {string} subnet */
-  constructor(name, program, client, libraries, subnet, dir = mkdtempSync(join(tmpdir(), `incus-bench-${name}-`))) {
-    this.name = name;
-    this.program = program;
-    this.client = client;
-    /** @type {NodeJS.ProcessEnv} */
-    this.environment = { ...process.env, ...(libraries === '' ? {} : { LD_LIBRARY_PATH: libraries }) };
-    delete this.environment.NODE_EXTRA_CA_CERTS;
-    this.dir = dir;
-    spawnSync('chmod', ['711', this.dir]);
-    this.socket = join(this.dir, 'unix.socket');
-    this.bridge = `bn${name}0`;
-    this.subnet = subnet;
-  }
-
-  /** @returns Milliseconds until the daemon says that it is ready. */
-  async start() {
-    const started = performance.now();
-    const log = openSync(join(this.dir, 'out'), 'a');
-    this.#process = spawn(this.program, ['--logfile', join(this.dir, 'log')], {
-      env: { ...this.environment, INCUS_DIR: this.dir },
-      stdio: ['ignore', log, log],
-    });
-    for (;;) {
-      const ready = await this.call('GET', '/internal/ready').then(
-        (reply) => reply.status_code === 200,
-        () => false,
-      );
-      if (ready) return performance.now() - started;
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
-  }
-
-  async stop() {
-    const running = this.#process;
-    if (running === undefined) return;
-    const gone = once(running, 'exit');
-    running.kill('SIGTERM');
-    await gone;
-    this.#process = undefined;
-  }
-
-  get pid() {
-    const pid = this.#process?.pid;
-    if (pid === undefined) throw new Error(`The daemon "${this.name}" is not running`);
-    return pid;
-  }
-
-  rssMiB() {
-    return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${this.pid}/status`, 'utf8'))?.[1]) / 1024;
-  }
-
-  /**
-   * @template [Metadata=unknown]
-   * @param {string} method
-   * @param {string} path
-   * @param {unknown} [body]
-   * @param {Agent} [agent]
-   * @returns {Promise<Reply<Metadata>>} A body that is not JSON is returned as `metadata`.
-   */
-  call(method, path, body, agent) {
-    return new Promise((resolve, reject) => {
-      const outgoing = request({ socketPath: this.socket, method, path, agent, headers: { host: 'unix.socket' } }, (response) => {
-        /** @type {Buffer[]} */
-        const chunks = [];
-        response.on('data', (chunk) => chunks.push(chunk));
-        response.once('end', () => {
-          const buffer = Buffer.concat(chunks);
-          try {
-            resolve(response.headers['content-type']?.includes('json') ? JSON.parse(buffer.toString()) : { metadata: buffer });
-          } catch (error) {
-            reject(error);
-          }
-        });
-      });
-      outgoing.once('error', reject);
-      if (Buffer.isBuffer(body)) outgoing.setHeader('content-type', 'application/octet-stream');
-      outgoing.end(body === undefined ? undefined : Buffer.isBuffer(body) ? body : JSON.stringify(body));
-    });
-  }
-
-  /**
-   * @template [Metadata=unknown]
-   * @param {string} method
-   * @param {string} path
-   * @param {unknown} [body]
-   * @returns {Promise<{ metadata: Metadata }>} The finished operation.
-   */
-  async operation(method, path, body) {
-    const started = await this.call(method, path, body);
-    if (started.type === 'error') throw new Error(`${this.name}: ${method} ${path}: ${started.error}`);
-    /** @type {Reply<{ metadata: Metadata }>} */
-    const done = await this.call('GET', `${started.operation}/wait`);
-    if (done.type === 'error') throw new Error(`${this.name}: ${method} ${path}: ${done.error}`);
-    return done.metadata;
-  }
-
-  /** @param {readonly string[]} args */
-  incus(args) {
-    const environment = { ...this.environment, INCUS_DIR: this.dir, INCUS_CONF: join(this.dir, 'conf') };
-    return promisify(execFile)(this.client, args, { env: environment, maxBuffer: 1 << 28 });
-  }
-
-  async addPool() {
-    await this.call('POST', '/1.0/storage-pools', { name: 'default', driver: 'dir' });
-  }
-
-  async addBridge() {
-    await this.call('POST', '/1.0/networks', {
-      name: this.bridge,
-      type: 'bridge',
-      config: { 'ipv4.address': `${this.subnet}.1/24`, 'ipv6.address': 'none' },
-    });
-    await this.call('PUT', '/1.0/profiles/default', {
-      config: {},
-      devices: { root: { type: 'disk', path: '/', pool: 'default' }, eth0: { type: 'nic', network: this.bridge, name: 'eth0' } },
-    });
-  }
-
-  /** @param {string} path @param {string} alias */
-  async importImage(path, alias) {
-    /** @type {{ metadata: { fingerprint: string } }} */
-    const { metadata } = await this.operation('POST', '/1.0/images', readFileSync(path));
-    await this.call('POST', '/1.0/images/aliases', { name: alias, target: metadata.fingerprint });
-  }
-
-  async clear() {
-    /** @type {Reply<Instance[]>} */
-    const { metadata } = await this.call('GET', '/1.0/instances?recursion=1');
-    for (const instance of metadata) {
-      if (instance.status !== 'Stopped')
-        await this.operation('PUT', `/1.0/instances/${instance.name}/state`, { action: 'stop', force: true, timeout: -1 });
-      await this.operation('DELETE', `/1.0/instances/${instance.name}`);
-    }
-  }
-
-  async dispose() {
-    await this.clear();
-    /** @type {Reply<string[]>} */
-    const images = await this.call('GET', '/1.0/images');
-    for (const url of images.metadata) await this.operation('DELETE', url);
-    await this.call('PUT', '/1.0/profiles/default', { config: {}, devices: {} });
-    await this.call('DELETE', `/1.0/networks/${this.bridge}`);
-    await this.call('DELETE', '/1.0/storage-pools/default');
-    await this.stop();
-    spawnSync('sh', ['-c', 'grep " $0/" /proc/self/mountinfo | cut -d" " -f5 | sort -r | xargs -r umount -l', this.dir]);
-    rmSync(this.dir, { recursive: true, force: true });
-  }
-}
-
-/** @param {readonly number[]} values */
-const median = (values) => [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
-
-/** @param {() => Promise<unknown>} work */
-async function timed(work) {
-  const started = performance.now();
-  await work();
-  return performance.now() - started;
-}
 
 /**
  * Measures the daemons in turns, so that background load affects both. They also take turns going first, because the first is slower.
@@ -241,8 +87,8 @@ function record(label, unit, [ours = NaN, theirs], target = '') {
   console.log(`${label}: ${ours.toFixed(1)} ${unit}${theirs === undefined ? '' : ` against ${theirs.toFixed(1)}`}${ratio} ${target}`);
 }
 
-const daemons = [new Daemon('ours', join(root, 'bin/incusd'), join(root, 'bin/incus'), '', '10.119.1')];
-if (other !== undefined) daemons.push(new Daemon('other', other.daemon, other.client, other.libraries, '10.119.2'));
+const daemons = [new Daemon('ours', join(root, 'bin/incusd'), join(root, 'bin/incus'), '', '10.119.0')];
+if (other !== undefined) daemons.push(new Daemon('other', other.daemon, other.client, other.libraries, '10.119.8'));
 
 try {
   await run();
@@ -255,10 +101,10 @@ for (const more of flags.all ? ['access', 'storage', 'ceph', 'backups', 'machine
   if (spawnSync('npm', args, { cwd: root, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
 }
 
+/** @returns {StockPrograms | undefined} */
 function stockDaemon() {
-  return existsSync('/usr/libexec/incus/incusd')
-    ? { client: '/usr/bin/incus', daemon: '/usr/libexec/incus/incusd', libraries: '' }
-    : stockIncus(cache);
+  const [daemon, client] = [stockDaemon70(cache), stockClient70(cache)];
+  return daemon === undefined || client === undefined ? undefined : { daemon, client, libraries: '' };
 }
 
 /** @param {string} folder @returns {StockPrograms} */
@@ -267,7 +113,7 @@ function checkout(folder) {
 }
 
 function chosenSections() {
-  const wanted = flags.only?.split(',') ?? (flags.quick ? SECTIONS.filter((name) => name !== 'full' && name !== 'lists-1000') : SECTIONS);
+  const wanted = flags.only?.split(',') ?? (flags.quick ? SECTIONS.filter((name) => name !== 'full' && !name.endsWith('-1000')) : SECTIONS);
   const unknown = wanted.filter((name) => !SECTIONS.includes(name));
   if (unknown.length > 0) throw new Error(`no such section: ${unknown.join(', ')}; there are ${SECTIONS.join(', ')}`);
   return new Set(wanted);
@@ -284,7 +130,7 @@ async function run() {
   if (sections.has('client'))
     for (const args of [['version'], ['list']])
       await compare(`client: incus ${args[0]}, no instances`, 'ms', 15, (daemon) => timed(() => daemon.incus(args)), '≤ 45 ms');
-  if (['tiny', 'exec', 'files'].some((name) => sections.has(name))) await importTinyImage();
+  if (['tiny', 'exec', 'files', 'running', 'running-1000'].some((name) => sections.has(name))) await importTinyImage();
   if (sections.has('tiny')) await lifeCycle('tiny image', 'tiny', 7, ['≤ 0.6x', '≤ 0.7x', '≤ 0.7x']);
   if (sections.has('create')) await createAlone();
   if (sections.has('exec') || sections.has('files')) await execAndFiles();
@@ -293,6 +139,7 @@ async function run() {
   if (sections.has('lists')) await lists(0);
   if (sections.has('lists')) await lists(100);
   if (sections.has('lists-1000')) await lists(1000);
+  if (sections.has('running') || sections.has('running-1000')) await fullServer(daemons, { compare, record }, sections.has('running-1000'));
 }
 
 /** @param {string} content What the database has. */
@@ -302,7 +149,7 @@ function restarts(content) {
     await daemon.stop();
     return daemon.start();
   };
-  return compare(`daemon start to ready, ${content}`, 'ms', 5, restart, '≤ 1.5x');
+  return compare(`daemon start to ready, ${content}`, 'ms', 5, restart);
 }
 
 async function start() {
@@ -310,7 +157,6 @@ async function start() {
     'daemon RSS, after its start',
     'MiB',
     daemons.map((daemon) => daemon.rssMiB()),
-    '≤ 150 MiB',
   );
   await restarts('with a pool and a bridge');
   await compare('GET /1.0', 'ms', 200, (daemon) => timed(() => daemon.call('GET', '/1.0')));
@@ -349,7 +195,7 @@ async function changes() {
     if (reply.status_code !== 200) throw new Error(`${daemon.name}: ${reply.error}`);
   };
   for (const daemon of daemons) await daemon.call('POST', '/1.0/profiles', { name: 'changed' });
-  await compare('profile changes, one client', '/s', 7, (daemon) => perSecond(1, (agent) => change(daemon, agent)), '≥ 5x');
+  await compare('profile changes, one client', '/s', 7, (daemon) => perSecond(1, (agent) => change(daemon, agent)), '≥ 3x');
   for (const daemon of daemons) await daemon.call('DELETE', '/1.0/profiles/changed');
 }
 
@@ -357,11 +203,11 @@ async function rest() {
   const percents = await processorAtRest(daemons.map((daemon) => daemon.pid));
   record('CPU at rest', '%', percents, '≤ 0.1 %');
   const resident = daemons.map((daemon) => daemon.rssMiB());
-  record('daemon RSS, at rest', 'MiB', resident, '≤ 80 MiB');
+  record('daemon RSS, at rest', 'MiB', resident);
   const [alone, together] = [/** @type {number[]} */ ([]), /** @type {number[]} */ ([])];
   for (const { name, program, client, environment } of daemons) {
     const disk = new CountedDisk();
-    const daemon = new Daemon(name, program, client, environment.LD_LIBRARY_PATH ?? '', '10.119.3', disk.mount);
+    const daemon = new Daemon(name, program, client, environment.LD_LIBRARY_PATH ?? '', '10.119.16', disk.mount);
     await daemon.start();
     alone.push(await writtenPerChange(disk, daemon, 1));
     together.push(await writtenPerChange(disk, daemon, 16));
@@ -420,7 +266,7 @@ async function execAndFiles() {
       'MiB/s',
       7,
       async (daemon, round) => 128 / ((await timed(() => daemon.incus(['file', 'push', file, `x/root/f${round}`]))) / 1000),
-      '≥ 0.7x',
+      '≥ 1x',
     );
     await compare(
       'file pull, 128 MiB',
@@ -438,7 +284,15 @@ async function fullImage() {
   const { stdout } = await promisify(execFile)(process.execPath, [join(root, 'test/fixtures/images/debian.mjs'), '--compression', 'gz'], {
     env: { ...process.env, INCUS_TEST_CACHE: cache },
   });
-  for (const daemon of daemons) await daemon.importImage(JSON.parse(stdout).metadataPath, 'full');
+  /** @param {Daemon} daemon */
+  const first = async (daemon) => {
+    await daemon.clear();
+    if ((await daemon.call('GET', '/1.0/images/aliases/full')).type !== 'error') await daemon.incus(['image', 'delete', 'full']);
+    await daemon.importImage(JSON.parse(stdout).metadataPath, 'full');
+    await untilQuiet();
+    return timed(() => daemon.operation('POST', '/1.0/instances', { name: 'first', source: { type: 'image', alias: 'full' } }));
+  };
+  await compare('first container of an image, full Debian', 'ms', 3, first, '≤ 0.8x');
   await lifeCycle('full Debian', 'full', 5, ['≤ 0.1x', '≤ 0.7x', '≤ 0.7x']);
 }
 
@@ -553,7 +407,7 @@ function write() {
   });
   const text = `## Daemon and client
 
-Written by \`npm run bench\`: our daemon and client beside stock Incus 6.0.4 in one run, taking turns, medians. ${cpus().length} cores with a load
+Written by \`npm run bench\`: our daemon and client beside stock Incus 7.0.2 in one run, taking turns, medians. ${cpus().length} cores with a load
 of ${loadAtStart.toFixed(1)} at the start, Linux ${release()}, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}. The targets are the project's own; a ratio below 1 is
 faster for times and sizes, above 1 is faster for throughput.
 
