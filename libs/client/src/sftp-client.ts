@@ -12,6 +12,8 @@ const PACKET_BYTES_MAX = 256 * 1024;
 const PACKET_BYTES_MIN = 5;
 /** Data per read or write. Servers must take 32 KiB (§3 of the draft). */
 const CHUNK_BYTES = 32 * 1024;
+/** What the stock client writes at once, and so every Incus server and agent takes. Stock servers answer reads with less. */
+const INCUS_WRITE_BYTES = 128 * 1024;
 /** Data on its way at once for one file: enough to fill the pipe, little enough not to fill memory. */
 const IN_FLIGHT_BYTES = 1024 * 1024;
 
@@ -70,8 +72,9 @@ export class SftpClient {
 
   private constructor(
     private readonly connection: Duplex,
+    private readonly chunkBytes: number,
     /** @internal For the streams. */
-    readonly chunkBytes: number,
+    readonly writeBytes: number,
   ) {}
 
   /** Files of an instance, running or not. */
@@ -88,12 +91,14 @@ export class SftpClient {
   /** Files of whatever has an address in the API, and `/sftp` below it. */
   static async at(client: IncusClient, url: string): Promise<SftpClient> {
     const { socket, head } = await client.upgrade(`${url}/sftp`, 'sftp');
-    return SftpClient.over(socket, head);
+    const sftp = new SftpClient(socket, CHUNK_BYTES, INCUS_WRITE_BYTES);
+    await sftp.start(head);
+    return sftp;
   }
 
   /** Speaks SFTP on any connection. @param chunkBytes Data per request, for a server that is known to take more than it must. */
   static async over(connection: Duplex, head: Buffer = Buffer.alloc(0), chunkBytes = CHUNK_BYTES): Promise<SftpClient> {
-    const client = new SftpClient(connection, chunkBytes);
+    const client = new SftpClient(connection, chunkBytes, chunkBytes);
     await client.start(head);
     return client;
   }
@@ -373,11 +378,11 @@ class SftpWriteStream extends Writable {
   }
 
   private async sendParts(chunk: Buffer): Promise<void> {
-    const { chunkBytes } = this.sftp;
-    for (let at = 0; at < chunk.length; at += chunkBytes) {
-      while (this.pending.size * chunkBytes >= IN_FLIGHT_BYTES) await Promise.race(this.pending);
+    const { writeBytes } = this.sftp;
+    for (let at = 0; at < chunk.length; at += writeBytes) {
+      while (this.pending.size * writeBytes >= IN_FLIGHT_BYTES) await Promise.race(this.pending);
       if (this.failure !== undefined) throw this.failure;
-      this.sendPart(chunk.subarray(at, at + chunkBytes));
+      this.sendPart(chunk.subarray(at, at + writeBytes));
     }
   }
 

@@ -8,6 +8,7 @@ import { transferProgress } from '../../output/transfer-progress.js';
 import { type Ownership, writeFile } from './remote-files.js';
 
 export const STDIN = '/dev/stdin';
+const READ_BYTES = 1024 * 1024;
 
 export interface Source {
   readonly name: string;
@@ -19,7 +20,7 @@ export async function send(cli: Cli, sftp: SftpClient, { name, handle, stats }: 
   const progress = new Progress(cli.quiet, (state) => `Pushing ${name} to ${target}: ${state}`);
   const onBytes = transferProgress(progress);
   async function* content(): AsyncGenerator<Buffer> {
-    const options = handle === undefined ? {} : { fd: handle, autoClose: false };
+    const options = { highWaterMark: READ_BYTES, ...(handle === undefined ? {} : { fd: handle, autoClose: false }) };
     for await (const chunk of name === STDIN && !stats.isDirectory() ? process.stdin : createReadStream(name, options)) {
       onBytes((chunk as Buffer).length, stats.size);
       yield chunk as Buffer;
