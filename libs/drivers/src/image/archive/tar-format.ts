@@ -42,9 +42,20 @@ export interface TarEntry {
 export type PaxRecords = Map<string, Buffer>;
 
 function text(block: Buffer, offset: number, length: number): string {
-  const field = block.subarray(offset, offset + length);
-  const end = field.indexOf(0);
-  return field.toString('latin1', 0, end < 0 ? length : end);
+  let end = offset;
+  while (end < offset + length && block[end] !== 0) end++;
+  return end === offset ? '' : block.toString('latin1', offset, end);
+}
+
+/** Nearly every field is octal digits up to a NUL or its end, and is read where it is: an image has 100,000 of them. */
+function numberAt(block: Buffer, from: number, to: number, what: string): number {
+  let value = 0;
+  for (let at = from; at < to && block[at] !== 0; at++) {
+    const digit = (block[at] ?? 0) - 0x30;
+    if (digit < 0 || digit > 7) return parseNumber(block.subarray(from, to), what);
+    value = value * 8 + digit;
+  }
+  return value;
 }
 
 /** Octal text, or base 256 where the first bit says so. Negative numbers only occur as times before 1970. */
@@ -72,7 +83,7 @@ function checksum(block: Buffer): number {
   return sum;
 }
 
-export const isZeroBlock = (block: Buffer): boolean => block.every((byte) => byte === 0);
+export const isZeroBlock = (block: Buffer): boolean => block[0] === 0 && block.every((byte) => byte === 0);
 
 /** The fields of one header block, before long names and pax records are taken into account. */
 export interface RawHeader {
@@ -91,25 +102,25 @@ export interface RawHeader {
 }
 
 export function parseHeader(block: Buffer): RawHeader {
-  if (parseNumber(block.subarray(148, 156), 'checksum') !== checksum(block)) throw corrupt('bad header checksum');
+  if (numberAt(block, 148, 156, 'checksum') !== checksum(block)) throw corrupt('bad header checksum');
   const isUstar = text(block, 257, 6) === 'ustar';
   const isGnu = block.toString('latin1', 257, 265) === 'ustar  \0';
   const prefix = isUstar ? text(block, 345, 155) : '';
   const name = text(block, 0, 100);
   const hasDevice = isUstar || isGnu;
-  const size = parseNumber(block.subarray(124, 136), 'size');
+  const size = numberAt(block, 124, 136, 'size');
   if (size < 0) throw corrupt('negative size');
   return {
     type: String.fromCharCode(block[156] ?? 0),
     name: prefix === '' ? name : `${prefix}/${name}`,
     linkName: text(block, 157, 100),
-    mode: parseNumber(block.subarray(100, 108), 'mode'),
-    uid: parseNumber(block.subarray(108, 116), 'owner'),
-    gid: parseNumber(block.subarray(116, 124), 'group'),
+    mode: numberAt(block, 100, 108, 'mode'),
+    uid: numberAt(block, 108, 116, 'owner'),
+    gid: numberAt(block, 116, 124, 'group'),
     size,
-    mtime: parseNumber(block.subarray(136, 148), 'time'),
-    deviceMajor: hasDevice ? parseNumber(block.subarray(329, 337), 'device number') : 0,
-    deviceMinor: hasDevice ? parseNumber(block.subarray(337, 345), 'device number') : 0,
+    mtime: numberAt(block, 136, 148, 'time'),
+    deviceMajor: hasDevice ? numberAt(block, 329, 337, 'device number') : 0,
+    deviceMinor: hasDevice ? numberAt(block, 337, 345, 'device number') : 0,
     block,
   };
 }
@@ -164,7 +175,7 @@ export function parseOldSparse(block: Buffer, isHeader: boolean): { readonly pai
   return { pairs, more: block[isHeader ? 482 : 504] !== 0 };
 }
 
-export const oldSparseRealBytes = (block: Buffer): number => parseNumber(block.subarray(483, 495), 'size');
+export const oldSparseRealBytes = (block: Buffer): number => numberAt(block, 483, 495, 'size');
 
 // --- writing ---------------------------------------------------------------------------------------------------------
 
@@ -179,9 +190,8 @@ const TYPE_FLAG: Readonly<Record<TarKind, string>> = {
 };
 
 function putNumber(block: Buffer, offset: number, length: number, value: number): void {
-  const octal = value >= 0 ? value.toString(8) : '';
-  if (octal !== '' && octal.length < length) {
-    block.write(`${octal.padStart(length - 1, '0')}\0`, offset, 'latin1');
+  if (value >= 0 && value < 8 ** (length - 1)) {
+    for (let at = offset + length - 2, rest = value; at >= offset; at--, rest = Math.floor(rest / 8)) block[at] = 0x30 + (rest % 8);
     return;
   }
   // Base 256, two's complement over the whole field with the top bit as the marker.
@@ -211,24 +221,27 @@ type Magic = 'gnu' | 'posix';
 const MAGIC: Readonly<Record<Magic, string>> = { gnu: 'ustar  \0', posix: 'ustar\x0000' };
 
 function headerBlock(fields: HeaderFields, magic: Magic): Buffer {
-  const block = Buffer.alloc(BLOCK_BYTES);
+  const block = Buffer.allocUnsafe(BLOCK_BYTES).fill(0);
   block.write(fields.name.slice(0, 100), 0, 'latin1');
   putNumber(block, 100, 8, fields.mode);
   putNumber(block, 108, 8, fields.uid);
   putNumber(block, 116, 8, fields.gid);
   putNumber(block, 124, 12, fields.size);
   putNumber(block, 136, 12, fields.mtime);
-  block.write(fields.type, 156, 'latin1');
-  block.write(fields.linkName.slice(0, 100), 157, 'latin1');
+  block[156] = fields.type.charCodeAt(0);
+  if (fields.linkName !== '') block.write(fields.linkName.slice(0, 100), 157, 'latin1');
   block.write(MAGIC[magic], 257, 'latin1');
   putNumber(block, 329, 8, fields.deviceMajor);
   putNumber(block, 337, 8, fields.deviceMinor);
-  block.write(`${checksum(block).toString(8).padStart(6, '0')}\0 `, 148, 'latin1');
+  putNumber(block, 148, 7, checksum(block));
+  block[155] = 0x20;
   return block;
 }
 
+const ZEROS = Buffer.alloc(BLOCK_BYTES);
+
 /** Zeros that fill `bytes` up to whole blocks. */
-export const padding = (bytes: number): Buffer => Buffer.alloc((BLOCK_BYTES - (bytes % BLOCK_BYTES)) % BLOCK_BYTES);
+export const padding = (bytes: number): Buffer => ZEROS.subarray(0, (BLOCK_BYTES - (bytes % BLOCK_BYTES)) % BLOCK_BYTES);
 
 /** An entry that only carries data for the next one: long names (`L`, `K`) and pax records (`x`). */
 function carrier(type: string, data: Buffer): Buffer[] {
@@ -237,12 +250,13 @@ function carrier(type: string, data: Buffer): Buffer[] {
   return [headerBlock(fields, type === 'x' ? 'posix' : 'gnu'), data, padding(data.length)];
 }
 
-function paxRecord(key: string, value: Buffer): Buffer {
-  const body = Buffer.concat([Buffer.from(` ${key}=`, 'latin1'), value, Buffer.from('\n')]);
+/** Takes and returns binary strings. */
+function paxRecord(key: string, value: string): string {
+  const body = ` ${key}=${value}\n`;
   // The length counts its own digits: grow until it is right.
   let length = body.length + 1;
   while (String(length).length + body.length !== length) length = String(length).length + body.length;
-  return Buffer.concat([Buffer.from(String(length)), body]);
+  return `${length}${body}`;
 }
 
 /** pax 1.0: the ranges as decimal lines, padded to whole blocks, in front of the data. */
@@ -254,25 +268,26 @@ export function sparseMapBytes(ranges: NonNullable<SparseMap['ranges']>): Buffer
 
 /** Everything that goes before an entry's stored bytes. The name is written as given: normalise it first. */
 export function encodeEntry(entry: TarEntry): Buffer {
-  const records: Buffer[] = [];
+  const records: string[] = [];
   const wholeSeconds = Math.floor(Number(entry.mtime));
-  if (entry.mtime.includes('.')) records.push(paxRecord('mtime', Buffer.from(entry.mtime, 'latin1')));
-  for (const [name, value] of entry.xattrs) records.push(paxRecord(`SCHILY.xattr.${name}`, value));
-  let map: Buffer = Buffer.alloc(0);
+  if (entry.mtime.includes('.')) records.push(paxRecord('mtime', entry.mtime));
+  for (const [name, value] of entry.xattrs) records.push(paxRecord(`SCHILY.xattr.${name}`, value.toString('latin1')));
+  let map = padding(0);
   if (entry.sparse !== undefined) {
     const marks = { major: '1', minor: '0', name: entry.name, realsize: String(entry.sparse.realBytes) };
-    for (const [key, value] of Object.entries(marks)) records.push(paxRecord(`GNU.sparse.${key}`, Buffer.from(value, 'latin1')));
+    for (const [key, value] of Object.entries(marks)) records.push(paxRecord(`GNU.sparse.${key}`, value));
     if (entry.sparse.ranges !== undefined) map = sparseMapBytes(entry.sparse.ranges);
   }
   const name = entry.kind === 'directory' ? `${entry.name}/` : entry.name;
   const parts: Buffer[] = [];
-  if (records.length > 0) parts.push(...carrier('x', Buffer.concat(records)));
+  if (records.length > 0) parts.push(...carrier('x', Buffer.from(records.join(''), 'latin1')));
   if (name.length > 100) parts.push(...carrier('L', Buffer.from(`${name}\0`, 'latin1')));
   if (entry.linkName.length > 100) parts.push(...carrier('K', Buffer.from(`${entry.linkName}\0`, 'latin1')));
   const size = entry.storedBytes + map.length;
-  const fields = { ...entry, type: TYPE_FLAG[entry.kind], name, size, mtime: wholeSeconds };
-  parts.push(headerBlock(fields, records.length > 0 ? 'posix' : 'gnu'), map);
-  return Buffer.concat(parts);
+  const { linkName, mode, uid, gid, deviceMajor, deviceMinor } = entry;
+  const fields = { type: TYPE_FLAG[entry.kind], name, linkName, mode, uid, gid, size, mtime: wholeSeconds, deviceMajor, deviceMinor };
+  const header = headerBlock(fields, records.length > 0 ? 'posix' : 'gnu');
+  return parts.length === 0 && map.length === 0 ? header : Buffer.concat([...parts, header, map]);
 }
 
 /** Two zero blocks. */

@@ -44,6 +44,8 @@ const KINDS: Readonly<Record<string, TarKind>> = {
 /** Keys that a global pax header may not set: they would rename or resize every entry that follows. */
 const notGlobal = (key: string): boolean => key === 'path' || key === 'linkpath' || key === 'size' || key.startsWith('GNU.sparse.');
 
+const NOTHING = Buffer.alloc(0);
+
 interface Pending {
   longName: string | undefined;
   longLink: string | undefined;
@@ -89,7 +91,7 @@ export class TarReader {
 
   /** Some of the entry's stored bytes; an empty buffer when there are no more. */
   async readBody(): Promise<Buffer> {
-    if (this.bodyLeft === 0) return Buffer.alloc(0);
+    if (this.bodyLeft === 0) return NOTHING;
     const chunk = await this.source.readSome(this.bodyLeft);
     if (chunk.length === 0) throw corrupt('it ends early');
     this.bodyLeft -= chunk.length;

@@ -34,7 +34,7 @@ interface CachedImage {
   /** Where it is now. Undefined: not unpacked. */
   path: string | undefined;
   /** The unpacking in progress. Other requests for the image wait for it. */
-  unpacking: Promise<void> | undefined;
+  unpacking: Promise<string> | undefined;
 }
 
 /**
@@ -80,8 +80,11 @@ export class ImageCache {
     const entry = this.entry(nameOf(image));
     for (;;) {
       await this.follow(entry, nameOf(image));
-      await this.ensure(entry, image, onProgress, signal);
-      const outcome = await entry.lock.shared(async () => (entry.path === undefined ? undefined : { result: await work(entry.path) }));
+      const unpacked = await this.ensure(entry, image, onProgress, signal);
+      const used = entry.lock.shared(async () => (entry.path === undefined ? undefined : { result: await work(entry.path) }));
+      // The sync waits for the first use, which it would slow down.
+      if (unpacked !== undefined) this.inBackground(Promise.allSettled([used]).then(() => this.settle(entry, nameOf(image), unpacked)));
+      const outcome = await used;
       // The image was removed between unpacking and use, so it is unpacked again.
       if (outcome !== undefined) return outcome.result;
     }
@@ -143,18 +146,19 @@ export class ImageCache {
     });
   }
 
+  /** @returns The path in the staging directory, if this call has unpacked the image */
   private async ensure(
     entry: CachedImage,
     image: WantedImage,
     onProgress: (report: ProgressReport) => void,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<string | undefined> {
     while (entry.path === undefined) {
       if (entry.unpacking === undefined) {
         entry.unpacking = this.unpack(entry, image, onProgress, signal).finally(() => {
           entry.unpacking = undefined;
         });
-        await entry.unpacking;
+        return await entry.unpacking;
       } else {
         // The request that unpacks may be cancelled by its client. Then the next one tries.
         await untilAborted(
@@ -163,6 +167,7 @@ export class ImageCache {
         );
       }
     }
+    return undefined;
   }
 
   private async unpack(
@@ -170,7 +175,7 @@ export class ImageCache {
     image: WantedImage,
     onProgress: (report: ProgressReport) => void,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<string> {
     const path = join(this.staging, `image-${randomBytes(8).toString('hex')}`);
     await this.trees.makeApart(path, { type: 'image', diskName: nameOf(image), config: image.variant?.config ?? {} });
     try {
@@ -182,11 +187,12 @@ export class ImageCache {
       throw error;
     }
     entry.path = path;
-    this.inBackground(this.settle(entry, nameOf(image), path));
+    return path;
   }
 
   /** Syncs the new tree and gives it its lasting name. */
   private async settle(entry: CachedImage, name: string, path: string): Promise<void> {
+    if (entry.path !== path) return;
     const result = await run(['sync', '--file-system', '--', path], { timeoutMs: SYNC_TIME_MS_MAX, signal: this.stopped.signal });
     if (result.exitCode !== 0) throw new Error(result.stderr.trim());
     await entry.lock.exclusive(async () => {
@@ -240,7 +246,7 @@ function reportOf(readBytes: number, totalBytes: number, elapsedMs: number): Pro
 }
 
 /** Waits for work that continues after an abort. @throws the signal's reason when that comes first */
-async function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+async function untilAborted(work: Promise<unknown>, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   let giveUp: () => void = () => undefined;
   const aborted = new Promise<void>((resolve) => {
