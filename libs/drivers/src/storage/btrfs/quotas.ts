@@ -11,6 +11,7 @@ import { isDisk } from '../layout/volume-content.js';
 const SYSFS = '/sys/fs/btrfs';
 /** Bit of `limit_flags`: the limit on referenced bytes counts (BTRFS_QGROUP_LIMIT_MAX_RFER). */
 const LIMITS_REFERENCED = 1;
+const SCAN_WAIT_MS = 20_000;
 
 /**
  * Limits on what volumes hold, and how much they hold: the quota groups of one file system. They are switched on with the
@@ -37,7 +38,7 @@ export class Quotas implements TreeLimits {
   async limit(path: string, bytes: number | undefined): Promise<void> {
     if (!this.areOn) {
       if (bytes === undefined) return;
-      await runOk(['btrfs', 'quota', 'enable', this.poolPath]);
+      await this.enable();
     }
     const id = await rootId(path);
     const group = `0/${id}`;
@@ -77,6 +78,15 @@ export class Quotas implements TreeLimits {
   /** On older kernels quota groups outlive their subvolumes; tools that cannot clear them are no reason to fail. */
   async clearStale(): Promise<void> {
     if (this.areOn) await run(['btrfs', 'qgroup', 'clear-stale', this.poolPath]);
+  }
+
+  /** The kernel does not count new data until its first scan has ended. A large pool ends that scan in the background. */
+  private async enable(): Promise<void> {
+    await runOk(['btrfs', 'quota', 'enable', this.poolPath]);
+    const signal = AbortSignal.timeout(SCAN_WAIT_MS);
+    await runOk(['btrfs', 'quota', 'rescan', '-w', this.poolPath], { signal }).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    });
   }
 
   private groupPath(id: string): string {
