@@ -182,3 +182,19 @@ test('a shutdown of the daemon aborts the start of a restart, but only after it 
   // The next daemon starts it.
   expect(await shown()).toMatchObject({ status: 'Stopped', config: { 'volatile.last_state.power': 'RUNNING' } });
 });
+
+test.each(['stop', 'force-stop'])(
+  'an ephemeral instance survives a host shutdown by %s, and ends with a requested stop',
+  async (action) => {
+    const config = { 'boot.host_shutdown_action': action };
+    await done(slice.ask('POST', '/1.0/instances', { name: 'brief', source: { type: 'none' }, ephemeral: true, start: true, config }));
+    const autostart = slice.get(InstanceAutostart);
+    await autostart.stopAll();
+    expect(await slice.ok('GET', '/1.0/instances/brief')).toMatchObject({ status: 'Stopped', ephemeral: true });
+    await autostart.startAll(new AbortController().signal);
+    expect(await slice.ok('GET', '/1.0/instances/brief')).toMatchObject({ status: 'Running' });
+    await done(slice.ask('PUT', '/1.0/instances/brief/state', { action: 'stop' }));
+    expect((await slice.ask('GET', '/1.0/instances/brief')).status).toBe(404);
+    await done(setState('stop', true));
+  },
+);

@@ -47,7 +47,7 @@ export class MaintenancePower {
    * @param graceMs Time for a clean shutdown before the kill; 0 kills at once.
    */
   async stopToMove(caller: Caller | undefined, given: InstanceRecord, graceMs: number): Promise<void> {
-    const record: StopRecord = { caller, event: 'instance-shutdown', startsAgain: true, keepsEphemeral: true };
+    const record: StopRecord = { caller, event: 'instance-shutdown', startsAgain: true };
     await this.queue.run(given, { activity: 'stop', graceMs, record }, async () => {
       const instance = await this.queue.current(given);
       if (!this.runtime.isRunning(instance.id)) return;
@@ -62,7 +62,7 @@ export class MaintenancePower {
       const instance = await this.queue.current(given);
       if (!this.runtime.isRunning(instance.id)) return;
       await this.stops.save(instance, signal);
-      await this.records.record(instance, { caller, event: 'instance-stopped', startsAgain: true, keepsEphemeral: true });
+      await this.records.record(instance, { caller, event: 'instance-stopped', startsAgain: true });
     });
   }
 

@@ -19,7 +19,7 @@ export interface StopRecord {
   readonly caller: Caller | undefined;
   /** The lifecycle event: `instance-shutdown` after a clean shutdown. */
   readonly event: 'instance-stopped' | 'instance-shutdown';
-  /** `volatile.last_state.power` stays RUNNING, so that the instance is started again later. */
+  /** `volatile.last_state.power` stays RUNNING, so that the instance is started again later. An ephemeral one is kept. */
   readonly startsAgain?: boolean;
   /** An ephemeral instance is not deleted. */
   readonly keepsEphemeral?: boolean;
@@ -51,7 +51,7 @@ export class StopRecords {
     const isOurs = (await this.store.read((view) => findInstanceById(view, instance.id)))?.nodeId === this.thisMember.id;
     if (!isOurs) return;
     // As in Incus, the stop event follows the deletion event.
-    const isDeleted = instance.ephemeral && how.keepsEphemeral !== true;
+    const isDeleted = instance.ephemeral && how.startsAgain !== true && how.keepsEphemeral !== true;
     // A move or a shutdown of the host unmounts the volumes, which writes them too.
     const [written] = await Promise.allSettled(
       how.startsAgain === true || how.isDoomed === true || isDeleted ? [] : [this.writeBack(instance)],
