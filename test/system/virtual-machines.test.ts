@@ -82,9 +82,9 @@ describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('virtual machin
     expect({ status, errors }).toEqual({ status: 0, errors: '' });
     return output.trim();
   };
-  const ended = async (): Promise<void> => {
+  const ended = async (target: StopTarget = 'stop'): Promise<void> => {
     await until(() => stops.length > 0, BOOT_MS, 'the end of the machine to be reported');
-    expect(stops.splice(0)).toEqual(['stop']);
+    expect(stops.splice(0)).toEqual([target]);
   };
   const agentAnswers = (): Promise<void> =>
     until(async () => (await driver.state(spec, handle)).processes > 0, BOOT_MS, 'the agent to answer');
@@ -395,7 +395,7 @@ describeIf(machinesAreUsable(), 'needs root and QEMU on x86_64')('virtual machin
     await agentAnswers();
     expect(await driver.state(spec, handle)).toMatchObject({ pid: handle.pid, os_info: { hostname: 'guest' } });
     await driver.requestShutdown(spec);
-    await ended();
+    await ended('poweroff');
     expect(existsSync(`/proc/${handle.pid}/exe`)).toBe(false);
   });
 });

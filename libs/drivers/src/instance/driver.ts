@@ -32,8 +32,11 @@ export interface InstanceHandle {
   readonly lacksSecureBootKeys?: boolean;
 }
 
-/** `fenced`: the member lost its cluster, and a different member may run the instance now. */
-export type StopTarget = 'stop' | 'reboot' | 'fenced';
+/**
+ * `poweroff`: the guest has shut down on purpose. Only VMs report it: for a container that looks like any other exit.
+ * `fenced`: the member lost its cluster, and a different member may run the instance now.
+ */
+export type StopTarget = 'stop' | 'poweroff' | 'reboot' | 'fenced';
 
 /** The events that a driver reports to the daemon. */
 export interface DriverEvents {

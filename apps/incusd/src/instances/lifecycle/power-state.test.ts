@@ -85,6 +85,7 @@ test.each([
   // target, killed by, on this member, boot.autorestart, action, uses up a restart
   ['stop', undefined, true, false, 'record-stop', true],
   ['stop', undefined, true, true, 'restart', true],
+  ['poweroff', undefined, true, true, 'record-stop', false],
   ['reboot', undefined, true, false, 'restart', false],
   ['stop', 'a', true, true, 'record-stop', false],
   ['reboot', 'a', true, true, 'record-stop', false],

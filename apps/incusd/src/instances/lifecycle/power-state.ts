@@ -117,13 +117,13 @@ function killIfBlocked<R>(state: PowerState<R>, { activity, isFailing }: Runtime
 /**
  * What a cleanup does, once the instance's row has been read. `release` frees the host's resources and leaves the row alone.
  *
- * @param instance.takeAutoRestart Called only for a guest that powered off. True if `boot.autorestart` grants another restart.
+ * @param instance.takeAutoRestart Called only for a guest that ended unexpectedly. True if `boot.autorestart` grants another restart.
  */
 export function cleanupAction(
   { target, killedBy }: Cleanup<unknown>,
   instance: { readonly isOnThisMember: boolean; readonly takeAutoRestart: () => boolean },
 ): 'release' | 'record-stop' | 'restart' {
   if (target === 'fenced' || !instance.isOnThisMember) return 'release';
-  if (killedBy !== undefined) return 'record-stop';
+  if (killedBy !== undefined || target === 'poweroff') return 'record-stop';
   return target === 'stop' && !instance.takeAutoRestart() ? 'record-stop' : 'restart';
 }

@@ -70,6 +70,12 @@ class StandingQemu {
     for (const socket of this.sockets) if (!socket.destroyed) this.say(socket, { event: status === 'running' ? 'RESUME' : 'STOP' });
   }
 
+  /** Reports the end of the guest, and exits once that is sent. */
+  shutDown(reason: string): void {
+    const [monitor] = this.sockets;
+    monitor?.write(`${JSON.stringify({ event: 'SHUTDOWN', data: { reason } })}\n`, () => this.process.kill('SIGKILL'));
+  }
+
   private say(socket: Socket, message: object): void {
     const write = (): void => void socket.write(`${JSON.stringify(message)}\n`);
     if (this.isStill) this.unanswered.push(write);
@@ -109,6 +115,17 @@ test('requests do not wait for the retry of an unresponsive VM, and it can be ki
   await machines.kill(REF);
   expect(await asked).toBeUndefined();
   expect(stopped).toHaveBeenCalledWith(REF, 'stop');
+});
+
+test.each([
+  ['guest-shutdown', 'poweroff'],
+  ['guest-panic', 'stop'],
+  ['host-signal', 'stop'],
+])('the end of a VM by %s is reported as %s', async (reason, target) => {
+  await machines.require(REF);
+  qemu.shutDown(reason);
+  await until(() => stopped.mock.calls.length > 0, 5_000, 'the report');
+  expect(stopped).toHaveBeenCalledWith(REF, target);
 });
 
 test('a VM that answers again is recovered', async () => {

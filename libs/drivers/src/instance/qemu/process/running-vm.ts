@@ -205,6 +205,7 @@ export class RunningVm {
   private hear({ event, data }: QmpEvent): void {
     this.health.hear({ event, data });
     this.lostDisks.hear({ event, data });
+    if (event === 'SHUTDOWN' && data['reason'] === 'guest-shutdown') this.target = 'poweroff';
     if (event === 'SHUTDOWN' && !EXITS.has(data['reason']) && isHeld(this.place.folder)) void this.quit();
     if (event !== 'RESET') return;
     // The reset has closed the trays, and the firmware would boot from the ejected ISO.
