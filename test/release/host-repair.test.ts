@@ -99,6 +99,14 @@ test('NICs return to a deleted bridge with their routes and pinned addresses, al
   await until(() => sh('ip route').includes('10.97.5.0/24'), REPAIR_MS, 'the route');
 });
 
+test('the host answers for a routed NIC again after its parent was down', async () => {
+  ok(`config device add web eth3 nic nictype=routed parent=${foreign} ipv4.address=10.97.6.2 ipv4.gateway=none`);
+  sh(`ip link set ${foreign} down; ip link set ${foreign} up`);
+  await until(() => sh('ip neigh show proxy').includes(`10.97.6.2 dev ${foreign}`), REPAIR_MS, 'the proxy entry');
+  ok('config device remove web eth3');
+  expect(sh('ip neigh show proxy')).toBe('');
+});
+
 test('a repair that fails is a health finding until a retry succeeds', async () => {
   sh(`printf 'link delete ${bridge}\\nlink add ${bridge} type veth\\n' | ip -batch -`);
   await until(() => health().includes('Could not repair network'), REPAIR_MS, 'the finding');

@@ -99,6 +99,34 @@ test('an instance gets an interface of the host, which has it back whatever ends
   ip('link delete dev tunnel9');
 });
 
+test('an interface that the host uses is not passed through, and a small MTU of a NIC is not that of its bridge', () => {
+  const [bridge, upper] = [`hb${tag}`, `hu${tag}`];
+  const add = ['config', 'device', 'add', 'c1', 'lan', 'nic'];
+  ip(`link add ${bridge} up type bridge`);
+  ip(`link add ${upper} link ${card} type macvlan`);
+  try {
+    ok('launch', 'busybox', 'c1');
+    ip(`addr add ${near(9)}/24 dev ${upper}`);
+    expect(fails(...add, 'nictype=physical', `parent=${card}`)).toContain(`in use by the host: "${upper}" has the address ${near(9)}`);
+    ip(`addr flush dev ${upper}`);
+    ip(`link set ${upper} master ${bridge}`);
+    expect(fails(...add, 'nictype=physical', `parent=${upper}`)).toContain(`"${upper}" is a port of "${bridge}"`);
+    ip(`link set ${upper} nomaster`);
+
+    const mtus = (): string[] => [readFileSync(`/sys/class/net/${bridge}/mtu`, 'utf8'), inside('c1', 'cat /sys/class/net/lan/mtu')];
+    ok(...add, 'nictype=bridged', `parent=${bridge}`, 'name=lan', 'mtu=1300');
+    expect(mtus()).toEqual(['1500\n', '1300\n']);
+    ok('config', 'device', 'set', 'c1', 'lan', 'mtu=1290');
+    expect(mtus()).toEqual(['1500\n', '1290\n']);
+    ok('restart', '-f', 'c1');
+    expect(mtus()).toEqual(['1500\n', '1290\n']);
+    expect(ip(`-o link show master ${bridge}`)).toContain('mtu 1500');
+    ok('delete', '-f', 'c1');
+  } finally {
+    for (const name of [upper, bridge]) ip(`link delete ${name}`);
+  }
+});
+
 test('a routed instance is a neighbour of those on the parent, under its own addresses only', () => {
   ip(`addr add ${near(1)}/24 dev ${card}`);
   ip(`addr add ${near6(1)}/64 dev ${card} nodad`);

@@ -4,6 +4,8 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { adoptNicRules, lacksBridge, nicFault, reattachNic } from '@incus/drivers/instance/nics/nic-repair.js';
+import { NicHostSide } from '@incus/drivers/instance/nics/nic-host-side.js';
+import { answerFor, lostProxies } from '@incus/drivers/instance/nics/routed-addresses.js';
 import { adoptNatRules, endedRelays } from '@incus/drivers/instance/proxies/proxies.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { Settings } from '../config/settings.js';
@@ -60,7 +62,10 @@ export class GuestComparison {
         const reattach = repair ? () => reattachNic(this.settings.paths.run, key, nic) : undefined;
         if (fault !== undefined) differences.push(await repairable(subject, fault, reattach));
       }
-      return differences;
+      const lost = await lostProxies(await new NicHostSide(this.settings.paths.run, key).proxies());
+      if (lost.length === 0) return differences;
+      const message = `The host does not answer for ${lost.map(({ address, dev }) => `${address} on ${quote(dev)}`).join(' and ')}`;
+      return [...differences, await repairable(subject, message, repair ? () => answerFor(lost) : undefined)];
     });
   }
 
@@ -108,7 +113,9 @@ const hasLastingRules = ({ expandedDevices }: InstanceRecord): boolean =>
   devicesOfType(expandedDevices, 'nic').some(([, nic]) => nic['nictype'] === 'routed' || Boolean(nic['limits.priority']));
 
 async function mayHaveNicFault({ expandedDevices, expandedConfig }: InstanceRecord): Promise<boolean> {
-  for (const [device, nic] of devicesOfType(expandedDevices, 'nic').filter(([, { nictype }]) => !nictype || nictype === 'bridged')) {
+  const nics = devicesOfType(expandedDevices, 'nic');
+  if (nics.some(([, { nictype, parent }]) => parent && (nictype === 'routed' || nictype === 'ipvlan'))) return true;
+  for (const [device, nic] of nics.filter(([, { nictype }]) => !nictype || nictype === 'bridged')) {
     const hostName = nic['host_name'] ?? expandedConfig[`volatile.${device}.host_name`];
     if (Object.keys(nic).some((key) => key.includes('.routes')) || (hostName && (await lacksBridge(hostName)))) return true;
   }

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ProcessIdentity } from '@incus/drivers/host/kernel/detached.js';
 import { type HostEvent, type HostMonitor, openHostMonitor } from '@incus/drivers/host/kernel/host-monitor.js';
+import { isProxyingLink } from '@incus/drivers/instance/nics/routed-addresses.js';
 import { NFT_TABLE } from '@incus/drivers/network/firewall/nft-network.js';
 import { ownRules } from '@incus/drivers/network/firewall/own-rules.js';
 import { Settings } from '../config/settings.js';
@@ -75,8 +76,8 @@ export class HostWatch {
     if (event.kind === 'table' || (event.kind === 'rules' && ownRules.hasAny(event.names))) this.suspect('firewall');
     else if (event.kind === 'exit') this.suspect('networks');
     else if (event.kind === 'link' && this.networks.has(event.name)) this.suspect('networks', 'nics');
-    // It may be a bridge of the operator that a restart of the host's networking has created again.
-    else if (event.kind === 'bridge') this.suspect('nics');
+    // A restart of the host's networking creates the operator's bridges again, and drops proxy ARP entries.
+    else if (event.kind === 'bridge' || (event.kind === 'link' && isProxyingLink(event.name))) this.suspect('nics');
     else if (event.kind === 'lost') this.suspect(...HOST_PARTS);
   }
 

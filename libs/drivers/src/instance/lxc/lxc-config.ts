@@ -280,7 +280,8 @@ function nicLines(nic: NicSpec, index: number, files: LxcFiles, commands: readon
   const line = (key: string, value: string): Line => [`lxc.net.${index}.${key}`, value];
   // The routes of a bridged NIC go through the bridge, which LXC cannot set up.
   const own = nic.parent === undefined ? nic.routes : [];
-  const link = kernelParent(nic);
+  // See `hostMtuCommands`.
+  const link = nic.hostMtu === undefined ? kernelParent(nic) : undefined;
   const routes = (version: 4 | 6): string => own.filter((route) => route.includes(':') === (version === 6)).join(',');
   return [
     line('type', LXC_TYPES[nic.kind]),

@@ -5,7 +5,7 @@ import { run } from '../../host/programs/process.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { NicSpec } from '../spec/nic.js';
-import { type DeviceChanges, hasHostSide } from '../spec/device-changes.js';
+import { type DeviceChanges, hasHostSide, hostMtuOf } from '../spec/device-changes.js';
 import { adjustHostSide, placingLines, runHostCommands } from '../nics/host-interface.js';
 import type { NicHostSide } from '../nics/nic-host-side.js';
 import type { MadeSources } from './made-sources.js';
@@ -39,6 +39,8 @@ export function liveMountOptions(mount: MountSpec): string[] {
     ...(mount.isFile ? ['file'] : []),
   ];
 }
+
+const mtuWords = (mtu: number | undefined): string => (mtu === undefined ? '' : ` mtu ${mtu}`);
 
 /** Hotplugs the mounts and NICs of one running container. */
 export class LiveDevices {
@@ -116,10 +118,9 @@ export class LiveDevices {
   /** The inner end is created inside at once, so its name and address never show on the host. */
   private async attach(nic: NicSpec): Promise<void> {
     if (!hasHostSide(nic)) return this.attachWhole(nic);
-    const mtu = nic.mtu === undefined ? '' : ` mtu ${nic.mtu}`;
-    const inner = `name ${nic.name} address ${nic.hwaddr}${mtu} netns ${this.init.pid}`;
+    const inner = `name ${nic.name} address ${nic.hwaddr}${mtuWords(nic.mtu)} netns ${this.init.pid}`;
     await this.hostSide.change(undefined, nic);
-    await ipBatch([`link add ${nic.hostName}${mtu} type veth peer ${inner}`]);
+    await ipBatch([`link add ${nic.hostName}${mtuWords(hostMtuOf(nic))} type veth peer ${inner}`]);
     await ignoreRouters(nic.hostName);
     await ipBatch(placingLines(nic));
     await runHostCommands(nic);
@@ -135,7 +136,7 @@ export class LiveDevices {
     const parent = nic.parent ?? '';
     const passing = nic.kind === 'physical' ? parent : `mac${this.init.pid}`;
     const hwaddr = nic.hwaddr === '' ? '' : ` address ${nic.hwaddr}`;
-    const mtu = nic.mtu === undefined ? '' : ` mtu ${nic.mtu}`;
+    const mtu = mtuWords(nic.mtu);
     if (nic.kind === 'physical')
       await ipBatch([`link set dev ${parent} down`, ...(hwaddr + mtu === '' ? [] : [`link set dev ${parent}${hwaddr}${mtu}`])]);
     else {

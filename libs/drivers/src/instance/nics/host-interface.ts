@@ -1,4 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
+import { joinWords } from '@incus/base/shell-words.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { runOk } from '../../host/programs/process.js';
 import { linkAttribute } from '../../network/links/link-files.js';
@@ -7,7 +8,7 @@ import { routeLine } from './host-routes.js';
 import { familyOf, routedLines } from './routed-addresses.js';
 import { acceptRaKey } from '../../host/network/forwarding.js';
 import { ipBatch } from '../../host/network/ip.js';
-import { hasHostSide, kernelParent } from '../spec/device-changes.js';
+import { hasHostSide, hostMtuOf, kernelParent } from '../spec/device-changes.js';
 
 /** Lines for `ip -batch` that set up the host side of a new NIC. */
 export function placingLines(nic: NicSpec): string[] {
@@ -23,14 +24,13 @@ export function placingLines(nic: NicSpec): string[] {
 /** Lines for `ip -batch` that change the host side of a running instance's interface. */
 function movingLines(before: NicSpec, after: NicSpec): string[] {
   const lines: string[] = [];
-  if (before.parent !== after.parent)
-    lines.push(`link set ${after.hostName} ${after.parent === undefined ? 'nomaster' : `master ${after.parent}`}`);
-  if (
-    kernelParent(after) !== undefined &&
-    (before.parent !== after.parent || before.isolated !== after.isolated || before.hairpin !== after.hairpin)
-  )
+  const [isMoved, mtu] = [before.parent !== after.parent, hostMtuOf(after)];
+  // The MTU changes between the two bridges, so that neither follows a port that is too small for it.
+  if (isMoved) lines.push(`link set ${after.hostName} nomaster`);
+  if (mtu !== undefined && mtu !== hostMtuOf(before)) lines.push(`link set ${after.hostName} mtu ${mtu}`);
+  if (isMoved && after.parent !== undefined) lines.push(`link set ${after.hostName} master ${after.parent}`);
+  if (kernelParent(after) !== undefined && (isMoved || before.isolated !== after.isolated || before.hairpin !== after.hairpin))
     lines.push(portLine(after));
-  if (after.mtu !== undefined && before.mtu !== after.mtu) lines.push(`link set ${after.hostName} mtu ${after.mtu}`);
   if (after.isDisconnected === true) return [...lines, `link set ${after.hostName} down`];
   // An interface that goes down loses its routes.
   if (before.isDisconnected === true) return [...lines, ...placingLines(after), ...routedLines(after)];
@@ -76,7 +76,15 @@ const deafCommands = ({ hostName }: NicSpec): string[] => [
 /** As {@link hostCommands}, for a NIC that LXC makes at the start: it also does what `ignoreRouters` does for all others. */
 export async function startCommands(nic: NicSpec): Promise<string[]> {
   const file = `/proc/sys/${acceptRaKey(nic.hostName)}`;
-  return [...(hasHostSide(nic) ? [`{ [ ! -e ${file} ] || echo 0 > ${file}; }`] : []), ...(await hostCommands(nic))];
+  const own = hasHostSide(nic) ? [`{ [ ! -e ${file} ] || echo 0 > ${file}; }`, ...hostMtuCommands(nic)] : [];
+  return [...own, ...(await hostCommands(nic))];
+}
+
+/** LXC gives both ends of a pair the same MTU. So it does not attach a NIC with `hostMtu`: that is done here, after the MTU is raised. */
+function hostMtuCommands(nic: NicSpec): string[] {
+  const bridge = kernelParent(nic);
+  if (nic.hostMtu === undefined) return [];
+  return [`ip link set ${nic.hostName} mtu ${nic.hostMtu}${bridge === undefined ? '' : ` master ${joinWords([bridge])}`}`];
 }
 
 const filtersMac = ({ parent, rules }: NicSpec): boolean =>

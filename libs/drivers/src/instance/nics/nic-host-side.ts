@@ -4,6 +4,7 @@ import { invalid } from '@incus/base/fault.js';
 import { addLinks } from '../../host/network/added-links.js';
 import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import { bringUp } from '../../network/links/host-interfaces.js';
+import { requireUnusedByHost } from '../../network/links/host-use.js';
 import { applyNicFilter, clearNicFilters, NO_NIC_RULES } from '../../network/firewall/nic-filter.js';
 import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { ownRules, type Ruleset } from '../../network/firewall/own-rules.js';
@@ -113,6 +114,7 @@ export class NicHostSide {
     await requireFreeRoutes(nic);
     if (nic.kind === 'physical' && describeInterface(nic.parent ?? '') === undefined)
       throw invalid(`Parent device '${nic.parent}' doesn't exist`);
+    if (nic.kind === 'physical') await requireUnusedByHost(nic.parent ?? '');
     if (nic.virtualFunction !== undefined) await prepareFunction(nic.parent ?? '', nic.virtualFunction, nic.hwaddr);
     if (nic.portAddress !== undefined) await changePortAddress(nic.parent ?? '', nic.portAddress);
     if (nic.routed !== undefined) await prepareUplink(nic.routed);
@@ -168,6 +170,11 @@ export class NicHostSide {
   /** Call when the NIC's bridge was created again: routes disappear with their interface. */
   restoreRoutes(nic: NicSpec): Promise<void> {
     return this.changeRoutes(undefined, nic);
+  }
+
+  /** The proxy ARP and NDP entries that were added for the NICs. */
+  async proxies(): Promise<Proxied[]> {
+    return (await this.traces()).flatMap(({ proxied = [] }) => proxied);
   }
 
   /** Safe to repeat, also if nothing was set up. */

@@ -130,8 +130,23 @@ const awayRoutes = (proxied: readonly Proxied[]): string[] =>
     .filter(({ isShared }) => isShared === true)
     .flatMap(({ address, tables }) => (tables ?? ['main']).map((table) => `${single(address)} dev lo table ${table}`));
 
+/** The interfaces on which this daemon has added or checked proxy entries. The kernel drops these when the interface goes down. */
+const proxyingLinks = new Set<string>();
+
+export const isProxyingLink = (name: string): boolean => proxyingLinks.has(name);
+
+/** @returns The entries that the kernel lacks, although their interface exists. */
+export function lostProxies(proxied: readonly Proxied[]): Promise<Proxied[]> {
+  for (const { dev } of proxied) proxyingLinks.add(dev);
+  return claimableProxies(
+    proxied.filter(({ dev }) => existsSync(`/sys/class/net/${dev}`)),
+    [],
+  );
+}
+
 /** Adds proxy ARP and NDP entries for the addresses of instances. */
 export async function answerFor(proxied: readonly Proxied[]): Promise<void> {
+  for (const { dev } of proxied) proxyingLinks.add(dev);
   await ipBatch([
     ...awayRoutes(proxied).map((route) => `route replace ${route}`),
     ...proxied.map(({ address, dev }) => `neigh replace proxy ${address} dev ${dev}`),

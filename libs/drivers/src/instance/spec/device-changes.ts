@@ -63,6 +63,8 @@ export function nicChanges<T extends VmNicSpec>(before: readonly T[], after: rea
 /** The parent that the kernel attaches a NIC to. Open vSwitch attaches its ports itself. */
 export const kernelParent = ({ parent, switchPort }: NicSpec): string | undefined => (switchPort === undefined ? parent : undefined);
 
+export const hostMtuOf = ({ hostMtu, mtu }: NicSpec): number | undefined => hostMtu ?? mtu;
+
 /** Whether the NIC has a veth or tap device on the host. */
 export const hasHostSide = ({ kind }: Pick<NicSpec, 'kind'>): boolean => kind === 'bridged' || kind === 'p2p' || kind === 'routed';
 

@@ -61,6 +61,8 @@ export interface NicSpec {
   /** The bridge to attach the host side to, or the interface that is shared; undefined for p2p. */
   readonly parent: string | undefined;
   readonly mtu: number | undefined;
+  /** The MTU of the bridge, if that is larger than `mtu`. The host side gets it, because a bridge follows its smallest port. */
+  readonly hostMtu?: number;
   /** Subnets that the host routes through this NIC, or through its bridge. */
   readonly routes: readonly string[];
   /** Static addresses of a bridged NIC, at most one of each family: the next hops of its routes. Without one a route is on-link. */

@@ -5,6 +5,7 @@ import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import type { BridgeOwner } from '../../ovsdb/bridge-owners.js';
 import type { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { interfaceState } from '../links/interface-state.js';
+import { linkAttribute } from '../links/link-files.js';
 import { parentInterface } from '../parent/parent.driver.js';
 import type { OvnUplink } from './ovn-network.js';
 
@@ -37,7 +38,8 @@ export async function connectUplink(openVSwitch: OpenVSwitch, uplink: OvnUplink,
   await openVSwitch.requireFreeUplink(uplink.name, { bridge, name: inner }, owner);
   const isNew = !(await isThere(outer));
   if (isNew) await ipBatch([`link add ${outer} type veth peer name ${inner}`]);
-  const mtu = uplink.config['bridge.mtu'] || (uplink.config['mtu'] ?? '');
+  // A port with the default MTU would lower that of a bridge with jumbo frames.
+  const mtu = uplink.config['bridge.mtu'] || uplink.config['mtu'] || ((await linkAttribute(name, 'mtu')) ?? '');
   // The veth pair only forwards traffic, so the host must have no address on it.
   for (const end of [outer, inner])
     if ((await readSysctl(`net/ipv6/conf/${end}/disable_ipv6`)) !== undefined) await setSysctl(`net/ipv6/conf/${end}/disable_ipv6`, '1');

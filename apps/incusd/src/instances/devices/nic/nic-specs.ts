@@ -9,6 +9,7 @@ import { isInterfaceName, isMac, optional } from '@incus/api/values/value-checks
 import type { NicSpec, PortVlans, RoutedAddresses, VmNicSpec } from '@incus/drivers/instance/spec/nic.js';
 import type { NicReservation } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType, vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
+import { linkAttribute } from '@incus/drivers/network/links/link-files.js';
 import { SysTree } from '@incus/drivers/host/resources/sys-tree.js';
 import { chooseCard } from '@incus/drivers/instance/nics/sriov-cards.js';
 import { freeFunctions } from '@incus/drivers/instance/nics/virtual-functions.js';
@@ -136,6 +137,7 @@ export class NicSpecs {
     return {
       ...base,
       ...{ limits, routes, parent: attachment.parent, mtu: base.mtu ?? attachment.mtu, hairpin: attachment.hairpin },
+      ...(await hostMtuFor(base.mtu, attachment)),
       rules: await this.networks.rules(instance.project, nic, reservation),
       ...(routes.length === 0 ? {} : { nextHops: fixedAddresses(nic) }),
       isolated: isTrue(nic['security.port_isolation']),
@@ -162,6 +164,12 @@ const ovnPort = (nic: NicReservation, { openVSwitch, bridge, network }: NonNulla
   ...{ openVSwitch, bridge },
   logicalPort: portName(network, nic),
 });
+
+async function hostMtuFor(own: number | undefined, { mtu, parent }: NicAttachment): Promise<Pick<NicSpec, 'hostMtu'>> {
+  if (own === undefined) return {};
+  const hostMtu = mtu ?? Number(await linkAttribute(parent, 'mtu'));
+  return hostMtu > own ? { hostMtu } : {};
+}
 
 /** Without VLANs, a port of a managed bridge passes no tagged packets, as on a Linux bridge. An unmanaged one keeps its default. */
 function switchPortOf(

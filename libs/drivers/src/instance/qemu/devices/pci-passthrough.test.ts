@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FakeHardware } from '../../../../../../test/fixtures/hardware.js';
@@ -109,4 +109,15 @@ test('a free virtual function of a card is chosen, and a part of one is made and
   hardware.file(`${card}/mdev_supported_types/x/available_instances`, '1');
   const [part] = await machine('v2').take([spec('gpu', 'card-part', { mdev: 'x' })]);
   expect(part?.source).toEqual({ part: expect.stringMatching(/^[0-9a-f-]{36}$/) });
+});
+
+test.each(['net', 'virtio3/net'])('a card whose interface in %s is a port of the host is not passed through', async (folder) => {
+  hardware.pci('0000:02:00.0', { driver: 'e1000e', group: 7 });
+  hardware.file(`/sys/bus/pci/devices/0000:02:00.0/${folder}/enp2s0/mtu`, '1500');
+  for (const name of ['enp2s0', 'bond0']) hardware.file(`/sys/class/net/${name}/mtu`, '1500');
+  symlinkSync('../bond0', join(hardware.root, 'sys/class/net/enp2s0/master'));
+  await expect(machine('v1').take([spec('card', 'function', { address: '02:00.0' })])).rejects.toThrow(
+    'in use by the host: "enp2s0" is a port of "bond0"',
+  );
+  expect(hardware.driverOf('0000:02:00.0')).toBe('e1000e');
 });

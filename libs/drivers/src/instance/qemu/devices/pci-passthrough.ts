@@ -12,6 +12,7 @@ import { NOBODY } from '../../../host/programs/process.js';
 import { PCI_DEVICES } from '../../../host/resources/pci.js';
 import { pciAddress, SysTree } from '../../../host/resources/sys-tree.js';
 import { SharedLock } from '../../../host/shared-lock.js';
+import { requireUnusedByHost } from '../../../network/links/host-use.js';
 import type { PciSpec } from '../../spec/host-device.js';
 import { FUNCTION_CARDS, type FunctionSettings } from '../../nics/virtual-functions.js';
 
@@ -98,6 +99,7 @@ export class PciPassthrough {
     const addresses = [main, ...(isCard ? await this.functions.siblings(main) : [])];
     for (const address of addresses) {
       await this.requireFree(address);
+      for (const name of await this.interfacesOf(address)) await requireUnusedByHost(name, this.tree);
       const found = await this.functions.describe(address);
       const settings = virtualFunction && (await this.cards.settings(virtualFunction.parent, parent));
       await this.record([...(await this.taken()), { device, ...found, settings }]);
@@ -130,6 +132,13 @@ export class PciPassthrough {
     const address = (await this.tree.exists(`${folder}/device`)) ? await pciAddress(this.tree, folder) : undefined;
     if (address !== undefined) return address;
     throw invalid(`Network interface "${name}" is not on the PCI bus: use nictype=macvlan, or a device of type "usb" for one on USB`);
+  }
+
+  /** The network interfaces of a function. Those of a virtio device are one level down. */
+  private async interfacesOf(address: string): Promise<string[]> {
+    const folder = `${PCI_DEVICES}/${address}`;
+    const virtio = (await this.tree.list(folder)).filter((name) => /^virtio\d+$/.test(name)).map((name) => `${folder}/${name}`);
+    return (await Promise.all([folder, ...virtio].map((device) => this.tree.list(`${device}/net`)))).flat();
   }
 
   private async takePart(device: string, wanted: PciSpec['wanted']): Promise<PassedFunction> {

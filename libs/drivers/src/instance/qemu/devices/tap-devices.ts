@@ -4,13 +4,14 @@ import { Fault } from '@incus/base/fault.js';
 import { ipBatch } from '../../../host/network/ip.js';
 import { libc } from '../../../host/libc.js';
 import { run } from '../../../host/programs/process.js';
+import { hostMtuOf } from '../../spec/device-changes.js';
 import type { VmNicSpec } from '../../spec/nic.js';
 import { placingLines, runHostCommands } from '../../nics/host-interface.js';
 import { ignoreRouters } from '../../../host/network/forwarding.js';
 
 /** The host sides of a VM's NICs: tap devices, or macvtap devices for `nictype=macvlan`. They outlive QEMU, and are removed by name. */
 export async function makeTap(nic: VmNicSpec, name: string, queues: number): Promise<void> {
-  const mtu = nic.mtu === undefined ? [] : [`link set ${name} mtu ${nic.mtu}`];
+  const mtu = nic.mtu === undefined ? [] : [`link set ${name} mtu ${hostMtuOf(nic)}`];
   const isMacvlan = nic.kind === 'macvlan';
   const made = isMacvlan
     ? `link add ${name} link ${nic.parent ?? ''} address ${nic.hwaddr} type macvtap mode ${nic.mode ?? 'bridge'}`
