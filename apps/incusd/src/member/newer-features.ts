@@ -67,6 +67,11 @@ const cpuTopology: Uses = ({ config }) => (isCpuTopology(config['limits.cpu']) ?
 const refreshEvacuation: Uses = ({ config }) =>
   config['cluster.evacuate'] === 'refresh-migrate' ? ['cluster.evacuate to refresh-migrate'] : [];
 
+const lastStateAutostart: Uses = ({ config }) => (config['boot.autostart'] === 'last-state' ? ['boot.autostart to last-state'] : []);
+
+const linkLocalBridge: Uses = ({ config }) =>
+  /^fe[89ab][\da-f]:/i.test(config['ipv6.address'] ?? '') ? ['ipv6.address to a link-local address'] : [];
+
 const serverWildcards: Uses = ({ config }) =>
   config['restricted.images.servers']?.includes('*.') ? ['a wildcard in restricted.images.servers'] : [];
 
@@ -133,6 +138,8 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('raw.apparmor'), 19],
   [key('restricted.images.servers'), 19],
   [serverWildcards, 24],
+  [lastStateAutostart, 24],
+  [linkLocalBridge, 24],
   [keysBelow('security.bpffs.'), 22],
   [key('restricted.storage-pools.access'), 19],
   [key('restricted.virtual-machines.nesting'), 19],

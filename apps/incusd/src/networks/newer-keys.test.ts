@@ -25,6 +25,7 @@ afterAll(async () => {
 test.each([
   ['networks', 'bridge.driver', 'openvswitch'],
   ['networks', 'bgp.peers.r.interface', 'eth1'],
+  ['networks', 'ipv6.address', 'fe80::1/64'],
   ['networks', 'dns.include_hosts', 'false'],
   ['network-zones', 'dns.contact', 'admin@example.org'],
 ])('%s cannot get %s=%s while a member runs an older release', async (kind, key, value) => {

@@ -11,7 +11,6 @@ test.each([
   [{ 'ipv4.address': '10.1.2.255/24' }, '"ipv4.address": "10.1.2.255/24" cannot be the address of a bridge'],
   [{ 'ipv4.address': '10.1.2.1/31' }, 'leaves no addresses for DHCP'],
   [{ 'ipv6.address': 'ff02::1/64' }, 'multicast'],
-  [{ 'ipv6.address': 'fe80::1/64' }, 'link-local'],
   [
     { 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.9' },
     `"ipv4.dhcp.ranges": Invalid IP range "10.9.0.2-10.9.0.9": "10.9.0.2" is not within the network's subnet`,
@@ -25,6 +24,7 @@ test.each([
 
 test.each([
   {},
+  { 'ipv6.address': 'fe80::1/64' },
   {
     'ipv4.dhcp.ranges': '10.1.2.1-10.1.2.9,10.1.2.20-10.1.2.254',
     'ipv6.dhcp.ranges': 'fd42::2-fd42::ffff',

@@ -28,13 +28,10 @@ export function checkBridgeAddresses(name: string, config: Config, former: Confi
 
 type AddressCheck = (value: string, subnet: IpNetwork | undefined, hasDhcp: boolean) => string | undefined;
 
-const LINK_LOCAL: IpNetwork = { address: { family: 6, bytes: [0xfe, 0x80, ...new Array<number>(14).fill(0)] }, prefixLength: 10 };
-
 const CHECKS: Readonly<Record<string, AddressCheck>> = {
   address: (value, subnet, hasDhcp) => {
     if (subnet === undefined) return undefined;
-    const isLinkLocal = isWithin(subnet.address, LINK_LOCAL);
-    const error = isLinkLocal ? 'It is a link-local address' : hostAddressError(subnet.address, subnet);
+    const error = hostAddressError(subnet.address, subnet);
     if (error !== undefined) return `${quote(value)} cannot be the address of a bridge: ${error}`;
     const isFull = subnet.address.family === 4 && subnet.prefixLength > 30 && hasDhcp;
     return isFull ? `${quote(value)} leaves no addresses for DHCP. Use a shorter prefix, or set ipv4.dhcp to false` : undefined;

@@ -76,7 +76,10 @@ describe('bridge commands', () => {
     };
     const routes = [{ dst: '10.9.0.0/16' }, { dst: '192.0.2.1' }];
     const ports = [{ ifname: 'br0-a', flags: [], mtu: 1400, linkinfo: { info_kind: 'vxlan' } }];
-    expect(parseObserved([[link], routes, ports])).toEqual({ bridge: asWanted, ports: [{ name: 'br0-a', kind: 'vxlan' }] });
+    expect(parseObserved([[link], routes, ports])).toEqual({
+      bridge: { ...asWanted, addresses: [...asWanted.addresses, 'fe80::1/64'] },
+      ports: [{ name: 'br0-a', kind: 'vxlan' }],
+    });
     expect(parseObserved([[], []])).toBeUndefined();
   });
 

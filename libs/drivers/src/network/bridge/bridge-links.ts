@@ -7,7 +7,7 @@ export interface ObservedBridge {
   readonly mtu: number;
   readonly hwaddr: string;
   readonly up: boolean;
-  /** Global addresses, canonical CIDR. */
+  /** Global and link-local addresses, canonical CIDR. */
   readonly addresses: readonly string[];
   /** Routes with protocol `static`, canonical CIDR. Those of instances have another protocol and are not ours. */
   readonly routes: readonly string[];
@@ -38,12 +38,12 @@ export function parseObserved(documents: readonly (readonly unknown[])[]): { bri
   const [links = [], routes = [], ports = []] = documents;
   const link = links[0] as IpLink | undefined;
   if (link === undefined) return undefined;
-  const global = (link.addr_info ?? []).filter((address) => address.scope === 'global');
+  const added = (link.addr_info ?? []).filter(({ family, scope }) => scope === 'global' || (family === 'inet6' && scope === 'link'));
   const bridge = {
     mtu: link.mtu,
     hwaddr: link.address ?? '',
     up: link.flags.includes('UP'),
-    addresses: global.map(({ local, prefixlen }) => `${local ?? ''}/${prefixlen}`).flatMap((text) => canonicalCidr(text) ?? []),
+    addresses: added.map(({ local, prefixlen }) => `${local ?? ''}/${prefixlen}`).flatMap((text) => canonicalCidr(text) ?? []),
     routes: (routes as readonly { dst?: string }[]).flatMap(({ dst = '' }) => canonicalCidr(dst) ?? []),
   };
   return { bridge, ports: (ports as readonly IpLink[]).map((port) => ({ name: port.ifname, kind: port.linkinfo?.info_kind ?? '' })) };

@@ -49,10 +49,11 @@ export class BridgeOwnership {
 
   /** The part of an existing bridge that the daemon may change: what it has added, and what is wanted now. */
   async ownPart(observed: { readonly bridge: ObservedBridge; readonly ports: readonly ObservedPort[] }, wanted?: BridgeParts) {
-    const recorded = await this.recorded();
-    if (recorded === undefined) return observed;
-    const isOwn = (part: keyof BridgeParts) => (item: string) => recorded[part].includes(item) || wanted?.[part].includes(item) === true;
     const { bridge, ports } = observed;
+    // Without a record everything is ours, except the link-local address that the kernel has generated.
+    const addresses = bridge.addresses.filter((address) => !address.startsWith('fe80:'));
+    const recorded = (await this.recorded()) ?? { addresses, routes: bridge.routes, tunnels: ports.map(({ name }) => name) };
+    const isOwn = (part: keyof BridgeParts) => (item: string) => recorded[part].includes(item) || wanted?.[part].includes(item) === true;
     return {
       bridge: { ...bridge, addresses: bridge.addresses.filter(isOwn('addresses')), routes: bridge.routes.filter(isOwn('routes')) },
       ports: ports.filter(({ name }) => isOwn('tunnels')(name)),

@@ -11,7 +11,10 @@ const family = (version: 4 | 6): KeyTexts => {
     [key('dhcp')]: [`Gives instances ${ip} addresses by DHCP.`, '`true`'],
     [key('dhcp.expiry')]: ['Lifetime of a DHCP lease.', '`1h`'],
     [key('dhcp.ranges')]: [`${ip} addresses that DHCP may lease, as \`FIRST-LAST\`, separated by commas.`, 'all'],
-    [key('firewall')]: [`Adds the firewall rules that the network needs for ${ip}.`, '`true`'],
+    [key('firewall')]: [
+      `Adds the firewall rules that the network needs for ${ip}, and keeps other networks from using its DNS server.`,
+      '`true`',
+    ],
     [key('nat')]: [`Lets instances reach other networks with the ${ip} address of the host.`, 'false; true where the address was picked'],
     [key('nat.address')]: ['Address of the host that NAT uses.', 'that of the outgoing interface'],
     // Has no effect: the NAT rules are in chains of their own.
@@ -34,7 +37,10 @@ export const BRIDGE_TEXTS: KeyTexts = {
   ],
   'bridge.hwaddr': ['MAC address of the bridge.', 'chosen by the server'],
   'bridge.multicast_snooping': ['Sends multicast only to instances that have joined its group.', '`true`; `false` with Open vSwitch'],
-  'ipv6.ra': ['Sends router advertisements.', '`true`'],
+  'ipv6.ra': [
+    'Sends router advertisements.',
+    '`true`, unless `dns.mode` is `none` and IPv6 is link-local, or has neither DHCP nor routing',
+  ],
   'bridge.mtu': ['MTU, in bytes.', '1500, or 1400 with a tunnel'],
   'dns.domain': ['Domain of the names of instances.', '`incus`'],
   'dns.include_hosts': ['DNS also has the names in `/etc/hosts` of the host.', '`true`'],

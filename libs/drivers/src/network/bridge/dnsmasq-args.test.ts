@@ -13,12 +13,15 @@ const tail = '--no-hosts --addn-hosts=N --conf-file=R -u nobody -g incus';
 const v4 = { 'ipv4.address': '10.91.17.1/24' };
 const v6 = { 'ipv6.address': 'fd42:91:17:1::1/64' };
 
-/** Command lines Incus 6.0.4 was seen to run. */
+const allOff = { 'dns.mode': 'none', 'ipv6.dhcp': 'false', 'ipv6.routing': 'false' };
+const dns6 = '--dhcp-option-force=option6:dns-server,[fd42:91:17:1::1]';
+
+/** The command lines of Incus 7.0. */
 const LINES: readonly (readonly [name: string, config: Record<string, string>, line: string])[] = [
   [
     'defaults',
     { ...v4, ...v6 },
-    `${head} --listen-address=10.91.17.1 ${dhcp} --dhcp-range 10.91.17.2,10.91.17.254,1h --listen-address=fd42:91:17:1::1 --enable-ra --dhcp-range ::,constructor:br0,ra-stateless,ra-names ${dns} ${tail}`,
+    `${head} --listen-address=10.91.17.1 ${dhcp} --dhcp-range 10.91.17.2,10.91.17.254,1h --listen-address=fd42:91:17:1::1 --enable-ra --dhcp-range ::,constructor:br0,ra-stateless,ra-names ${dns6} ${dns} ${tail}`,
   ],
   [
     'everything',
@@ -40,12 +43,12 @@ const LINES: readonly (readonly [name: string, config: Record<string, string>, l
   [
     'IPv6 without DHCP',
     { ...v6, 'ipv6.dhcp': 'false', 'dns.mode': 'none' },
-    `${head} --listen-address=fd42:91:17:1::1 --enable-ra --dhcp-range ::,constructor:br0,ra-only ${tail}`,
+    `${head} --listen-address=fd42:91:17:1::1 --enable-ra --dhcp-range ::,constructor:br0,ra-only ${dns6} ${tail}`,
   ],
   [
     'IPv4 without DHCP leaves the lease file to IPv6',
     { ...v4, ...v6, 'ipv4.dhcp': 'false', 'ipv6.dhcp.stateful': 'true', 'ipv6.dhcp.ranges': 'fd42:91:17:1::5-fd42:91:17:1::9' },
-    `${head} --listen-address=10.91.17.1 --listen-address=fd42:91:17:1::1 --enable-ra ${dhcp} --dhcp-range fd42:91:17:1::5,fd42:91:17:1::9,64,1h ${dns} ${tail}`,
+    `${head} --listen-address=10.91.17.1 --listen-address=fd42:91:17:1::1 --enable-ra ${dhcp} --dhcp-range fd42:91:17:1::5,fd42:91:17:1::9,64,1h ${dns6} ${dns} ${tail}`,
   ],
 ];
 
@@ -67,6 +70,9 @@ describe('dnsmasq arguments', () => {
     [{ ...v4, 'dns.mode': 'none', 'ipv4.dhcp': 'false' }, false],
     [{ ...v4, 'dns.mode': 'none' }, true],
     [{ ...v6, 'dns.mode': 'none', 'ipv6.dhcp': 'false' }, true],
+    [{ ...v6, ...allOff }, false],
+    [{ ...v6, ...allOff, 'ipv6.ra': 'true' }, true],
+    [{ 'ipv6.address': 'fe80::1/64', 'dns.mode': 'none' }, false],
   ])('needed for %j: %s', (config: Record<string, string>, needed) => {
     expect(usesDnsmasq(bridgeSettings('br0', config))).toBe(needed);
   });
@@ -74,6 +80,12 @@ describe('dnsmasq arguments', () => {
 
 test.each(['true', 'false'])('with ipv6.ra=false and ipv6.dhcp=%s nothing makes dnsmasq advertise', (hasDhcp) => {
   const settings = bridgeSettings('br0', { ...v6, 'ipv6.ra': 'false', 'ipv6.dhcp': hasDhcp });
+  expect(dnsmasqArgs('br0', settings, paths, as).join(' ')).not.toMatch(/--enable-ra|,ra-/);
+});
+
+test('the dnsmasq of IPv4 sends no router advertisements while IPv6 has no DHCP, routing or DNS', () => {
+  const settings = bridgeSettings('br0', { ...v4, ...v6, ...allOff });
+  expect(usesDnsmasq(settings)).toBe(true);
   expect(dnsmasqArgs('br0', settings, paths, as).join(' ')).not.toMatch(/--enable-ra|,ra-/);
 });
 

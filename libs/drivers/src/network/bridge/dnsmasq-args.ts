@@ -68,6 +68,9 @@ function ipv6Args(name: string, settings: BridgeSettings, paths: DnsmasqPaths): 
   if (dns.nameservers.length > 0) {
     const servers = dns.nameservers.filter((server) => server.family === 6).map((server) => `[${formatIp(server)}]`);
     args.push(`--dhcp-option-force=option6:dns-server${servers.length === 0 ? '' : `,${servers.join(',')}`}`);
+  } else {
+    // Otherwise dnsmasq may announce its link-local address, which many resolvers cannot use.
+    args.push(`--dhcp-option-force=option6:dns-server,[${gatewayText(ipv6)}]`);
   }
   return args;
 }

@@ -85,6 +85,7 @@ export function bridgeSettings(network: string, given: Readonly<Record<string, s
   const tunnels = tunnelNames(config);
   const mode = get('dns.mode');
   const isOpenVSwitch = usesOpenVSwitch(config);
+  const ipv6 = familySettings(get, 6);
   return {
     isOpenVSwitch,
     mtu: Number(get('bridge.mtu')) || (tunnels.length > 0 ? MTU_TUNNEL_DEFAULT : MTU_DEFAULT),
@@ -92,7 +93,7 @@ export function bridgeSettings(network: string, given: Readonly<Record<string, s
     externalInterfaces: externalInterfacesOf(get('bridge.external_interfaces')),
     tunnels: tunnels.flatMap((name) => tunnelOf(get, network, name) ?? []),
     ipv4: familySettings(get, 4),
-    ipv6: familySettings(get, 6),
+    ipv6,
     dhcp4: {
       ranges: listItems(get('ipv4.dhcp.ranges')),
       expiry: get('ipv4.dhcp.expiry') || '1h',
@@ -111,7 +112,7 @@ export function bridgeSettings(network: string, given: Readonly<Record<string, s
       nameservers: listItems(get('dns.nameservers')).flatMap((text) => parseIp(text) ?? []),
     },
     servesHostNames: isTrueOrEmpty(get('dns.include_hosts')),
-    advertises: isTrueOrEmpty(get('ipv6.ra')),
+    advertises: get('ipv6.ra') === '' ? mode !== 'none' || servesGuests(ipv6) : isTrue(get('ipv6.ra')),
     snoopsMulticast: (isOpenVSwitch ? isTrue : isTrueOrEmpty)(get('bridge.multicast_snooping')),
     rawDnsmasq: get('raw.dnsmasq'),
   };
@@ -119,10 +120,16 @@ export function bridgeSettings(network: string, given: Readonly<Record<string, s
 
 /** Whether the network needs a DNS and DHCP server at all. */
 export function usesDnsmasq(settings: BridgeSettings): boolean {
-  const { ipv4, ipv6, dns } = settings;
+  const { ipv4, ipv6, dns, advertises } = settings;
   if (ipv4 === undefined && ipv6 === undefined) return false;
-  // Router advertisements come from dnsmasq too, so IPv6 always needs it.
-  return dns.mode !== 'none' || ipv6 !== undefined || ipv4?.dhcp === true;
+  const hasDhcp6 = ipv6?.dhcp === true && !isLinkLocal(ipv6);
+  return dns.mode !== 'none' || ipv4?.dhcp === true || hasDhcp6 || (ipv6 !== undefined && advertises);
 }
+
+/** In `fe80::/10`. */
+export const isLinkLocal = ({ gateway: { address } }: FamilySettings): boolean => address.family === 6 && address.value >> 118n === 0x3fan;
+
+/** Whether a router advertisement would have a purpose other than DNS. Without one, it only misleads the guests. */
+const servesGuests = (ipv6: FamilySettings | undefined): boolean => ipv6 !== undefined && (ipv6.dhcp || ipv6.routing) && !isLinkLocal(ipv6);
 
 export const gatewayText = (family: FamilySettings): string => formatIp(family.gateway.address);

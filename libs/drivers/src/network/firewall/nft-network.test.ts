@@ -37,6 +37,10 @@ table inet incus {
     iifname "br0" udp dport 67 accept
     iifname "br0" icmpv6 type {1, 2, 3, 4, 133, 135, 136, 143} accept
     iifname "br0" udp dport 547 accept
+    iifname != "br0" iifname != "lo" ip daddr 10.1.2.1 tcp dport 53 drop
+    iifname != "br0" iifname != "lo" ip daddr 10.1.2.1 udp dport 53 drop
+    iifname != "br0" iifname != "lo" ip6 daddr fd42::1 tcp dport 53 drop
+    iifname != "br0" iifname != "lo" ip6 daddr fd42::1 udp dport 53 drop
   }
   chain out.br0 {
     type filter hook output priority 0; policy accept;
@@ -69,6 +73,14 @@ table inet incus {
     const rules = body({ 'ipv4.address': '10.1.2.1/24', 'ipv4.nat': 'true', 'ipv4.firewall': 'false' });
     expect(rules).toContain('masquerade');
     expect(rules).not.toContain('fwd.br0');
+  });
+
+  test.each([
+    ['the firewall is off for the family', { 'ipv4.address': '10.1.2.1/24', 'ipv4.firewall': 'false', 'ipv6.address': 'fe80::1/64' }],
+    ['the bridge runs no dnsmasq', { 'ipv4.address': '10.1.2.1/24', 'ipv4.dhcp': 'false', 'dns.mode': 'none' }],
+  ])('port 53 stays open to other networks if %s', (_when, config) => {
+    expect(body(config)).toContain('chain in.br0');
+    expect(body(config)).not.toContain('drop');
   });
 
   test('without addresses there are only removals', () => {

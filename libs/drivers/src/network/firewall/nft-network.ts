@@ -2,7 +2,14 @@ import { listItems } from '@incus/api/values/go-text.js';
 import { aclLines, aclPolicy, type AclPolicy } from './acl-rules.js';
 import { type ForwardLines, forwardLines } from './forward-rules.js';
 import { formatCidr, formatIp } from '../addresses/ip-address.js';
-import { type BridgeSettings, bridgeSettings, type FamilySettings } from '../config/bridge-settings.js';
+import {
+  type BridgeSettings,
+  bridgeSettings,
+  type FamilySettings,
+  gatewayText,
+  isLinkLocal,
+  usesDnsmasq,
+} from '../config/bridge-settings.js';
 import type { NetworkSpec } from '../driver.js';
 
 /** Shared by every network of the host, and with Incus: only ever touch chains by their full name. */
@@ -64,6 +71,18 @@ function serviceRules(name: string, direction: 'in' | 'out', settings: BridgeSet
   return rules;
 }
 
+/** dnsmasq answers whatever reaches its address. Only the bridge and the host itself may ask it. */
+function outsiderRules(name: string, settings: BridgeSettings): string[] {
+  if (!usesDnsmasq(settings)) return [];
+  return (['ip', 'ip6'] as const).flatMap((word) => {
+    const family = word === 'ip' ? settings.ipv4 : settings.ipv6;
+    // No route leads to a link-local address, and other interfaces may have the same one.
+    if (family?.firewall !== true || isLinkLocal(family)) return [];
+    const outside = `iifname != "${name}" iifname != "lo" ${word} daddr ${gatewayText(family)}`;
+    return ['tcp', 'udp'].map((protocol) => `${outside} ${protocol} dport 53 drop`);
+  });
+}
+
 /**
  * ACLs filter between the bridge and the host. Whatever their rules, instances get DHCP and DNS from the bridge, and dnsmasq may probe an
  * address before it leases it.
@@ -122,7 +141,8 @@ export function networkRuleset(
   if (ipv4?.firewall === true || ipv6?.firewall === true) {
     const forward = [...forwardRules(name, 'ip', ipv4), ...forwardRules(name, 'ip6', ipv6)];
     body.push(...chain(`fwd.${name}`, 'filter hook forward priority 0', forward));
-    body.push(...chain(`in.${name}`, 'filter hook input priority 0', serviceRules(name, 'in', settings)));
+    const input = [...serviceRules(name, 'in', settings), ...outsiderRules(name, settings)];
+    body.push(...chain(`in.${name}`, 'filter hook input priority 0', input));
     body.push(...chain(`out.${name}`, 'filter hook output priority 0', serviceRules(name, 'out', settings)));
   }
   if (body.length > 0) lines.push(`table inet ${NFT_TABLE} {`, body.join('\n'), '}');
