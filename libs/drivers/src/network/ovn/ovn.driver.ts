@@ -13,6 +13,7 @@ import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, 
 import { type ExternalInterface, externalInterfacesOf } from '../config/bridge-settings.js';
 import { ActiveChassis } from './active-chassis.js';
 import { connectExternal } from './external-links.js';
+import { forgetFormerOwners } from './learned-neighbours.js';
 import { Northbound } from './northbound.js';
 import { subnetsOf } from './ovn-addresses.js';
 import { tunnelMtu } from './ovn-mtu.js';
@@ -244,7 +245,13 @@ export class OvnDriver implements NetworkDriver {
     });
     // Failures of other NICs and of links do not concern this NIC. The next comparison of the network reports them.
     if (needsAll) await this.apply(given, stored, await this.externalOf(given));
-    return addressesOf(this.northbound.rowsOf(given.id).get('Logical_Switch_Port', name) ?? {});
+    const reserved = addressesOf(this.northbound.rowsOf(given.id).get('Logical_Switch_Port', name) ?? {});
+    const addresses = (['ipv4', 'ipv6'] as const).flatMap((family) => (isTrue(given.config[`${family}.l3only`]) && reserved[family]) || []);
+    if (addresses.length > 0) {
+      const southbound = { ...this.options.northbound(), addresses: (await this.openVSwitch.chassis()).southbound };
+      await forgetFormerOwners(southbound, ovnNames(given.id).routerInsidePort, { hwaddr: nic.hwaddr, addresses });
+    }
+    return reserved;
   }
 
   /** Removes the port of a NIC, unless the database still has the NIC. */
