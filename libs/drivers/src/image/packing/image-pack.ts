@@ -87,7 +87,8 @@ function parseCompression(commandLine: string): Compression {
 export function packImage(request: PackRequest): Promise<PackedImage> {
   return withMetadata(request, async (metadata, scratch) => {
     const disk = (await holdsDisk(request.volumePath)) ? [PACKED_DISK] : [];
-    if (disk.length > 0) await packDiskOf(request, join(scratch, PACKED_DISK));
+    // The archive is compressed as a whole.
+    if (disk.length > 0) await packDiskOf({ ...request, compression: 'none' }, join(scratch, PACKED_DISK));
     const sources = [...metadata, ...disk, ...inFolder(request.volumePath, await treesOf(request.volumePath))];
     return through(await startTar(sources, '%d'), parseCompression(request.compression), request, HASHED);
   });
