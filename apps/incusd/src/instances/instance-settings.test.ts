@@ -30,6 +30,14 @@ const shown = (name: string): Promise<Instance> => slice.ok('GET', `/1.0/instanc
 const idOf = (name: string): number => slice.store.readNow((view) => getInstance(view, 'default', name)).id;
 const specOf = (name: string): InstanceSpec | undefined => slice.get(InstanceRuntime).applied(idOf(name));
 
+test('boot.autostart=last-state starts the instances that ran before the shutdown of the host, and no others', async () => {
+  const config = { 'boot.autostart': 'last-state' };
+  expect([await create('ran', { config, start: true }), await create('idle', { config })]).toEqual(['', '']);
+  await slice.get(InstanceAutostart).stopAll();
+  await slice.get(InstanceAutostart).startAll(new AbortController().signal);
+  expect([(await shown('ran')).status, (await shown('idle')).status]).toEqual(['Running', 'Stopped']);
+});
+
 describe('security.protection.start', () => {
   const PROTECTED = { 'security.protection.start': 'true' };
   const REFUSAL = expect.stringContaining('Instance has startup protection enabled');

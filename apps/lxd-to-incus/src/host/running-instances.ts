@@ -1,6 +1,6 @@
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Warning } from '@incus/api/server/warning.js';
-import { isFalseOrEmpty } from '@incus/api/values/go-text.js';
+import { autostartSetting } from '@incus/api/instances/autostart.js';
 import { atOnce } from '@incus/base/at-once.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { path } from '@incus/client/calls.js';
@@ -70,8 +70,7 @@ async function openWarnings(client: IncusClient): Promise<Warning[]> {
 }
 
 function startsByHand({ expanded_config: config = {} }: Instance): boolean {
-  const wish = config['boot.autostart'] ?? '';
-  return wish !== '' && isFalseOrEmpty(wish);
+  return autostartSetting(config) === false;
 }
 
 const start = (client: IncusClient, instance: Named): Promise<void> => setState(client, instance, { action: 'start', timeout: -1 });

@@ -1,5 +1,6 @@
 /** Every instance configuration key of 6.0 with a fixed name, and the patterns for the rest. */
 
+import { LAST_STATE } from './autostart.js';
 import { expiryError } from '../values/expiry.js';
 import { isTrue, parseInteger, quote } from '../values/go-text.js';
 import { rawIdmapError } from '../values/raw-idmap.js';
@@ -156,7 +157,7 @@ const environmentValue: Check = (value) => (/[\n\r\0]/.test(value) ? 'Environmen
 export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> = {
   // Any type.
   'boot.autorestart': any(safe(optional(isBool))),
-  'boot.autostart': any(safe(optional(isBool))),
+  'boot.autostart': any(safe(optional((value) => (value === LAST_STATE ? undefined : isBool(value))))),
   'boot.autostart.delay': any(safe(optional(isInt64))),
   'boot.autostart.priority': any(safe(optional(isInt64))),
   'boot.stop.priority': any(safe(optional(isInt64))),

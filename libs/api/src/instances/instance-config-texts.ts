@@ -7,8 +7,11 @@ import { HEALTH_CHECK_TEXTS } from './health-check.js';
  * Undefined: the key is accepted, but what it asks for is not built.
  */
 export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
-  'boot.autorestart': ['Restarts the instance when it exits unexpectedly, at most ten times a minute.', '`false`'],
-  'boot.autostart': ['Whether the instance starts with the server.', 'as before the server was stopped'],
+  'boot.autorestart': [
+    'Restarts the instance when it exits unexpectedly, at most ten times a minute. A VM that its guest powers off stays stopped.',
+    '`false`',
+  ],
+  'boot.autostart': ['Whether the instance starts with the server: `true`, `false`, or `last-state` if it ran before.', '`last-state`'],
   'boot.autostart.delay': [
     'Seconds to wait after this instance before the next one starts. In a restricted project it delays only that project.',
     '`0`',

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { startsWithServer } from '@incus/api/instances/autostart.js';
 import { Connection } from '../sqlite/connection.js';
 
 /** Why a server has something to do although nobody asks it. */
@@ -25,7 +26,7 @@ export function storedActivation(path: string): Activation | undefined {
     for (const { id, key, value } of connection.all<{ id: number; key: string; value: string }>(CONFIG))
       configs.set(id, { ...configs.get(id), [key]: value });
     const instances = [...configs.values()];
-    if (instances.some(wantsStart)) return 'auto-started instances';
+    if (instances.some(startsWithServer)) return 'auto-started instances';
     if (instances.some((config) => (config['snapshots.schedule'] ?? '') !== '')) return 'scheduled instance snapshots';
     const volumes = connection.get<{ count: number }>(
       `SELECT COUNT(*) AS count FROM storage_volumes v JOIN storage_volumes_config c ON c.storage_volume_id = v.id
@@ -41,8 +42,3 @@ export function storedActivation(path: string): Activation | undefined {
     connection.close();
   }
 }
-
-const wantsStart = (config: Readonly<Record<string, string>>): boolean => {
-  const wish = config['boot.autostart'] ?? '';
-  return wish === '' ? config['volatile.last_state.power'] === 'RUNNING' : /^(true|1|yes|on)$/i.test(wish);
-};

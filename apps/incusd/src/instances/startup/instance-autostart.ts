@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/values/go-text.js';
+import { startsWithServer } from '@incus/api/instances/autostart.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { DriverFactsService } from '../../drivers/driver-facts.service.js';
@@ -86,10 +86,6 @@ export class InstanceAutostart {
   }
 }
 
-/** True if `boot.autostart` is true, or if it is unset and the instance's last power state is RUNNING. Start protection wins. */
-export function wantsAutostart(instance: InstanceRecord): boolean {
-  if (isStartProtected(instance)) return false;
-  const { expandedConfig: config } = instance;
-  const setting = config['boot.autostart'] ?? '';
-  return setting === '' ? config['volatile.last_state.power'] === 'RUNNING' : isTrue(setting);
-}
+/** Start protection wins over `boot.autostart`. */
+export const wantsAutostart = (instance: InstanceRecord): boolean =>
+  !isStartProtected(instance) && startsWithServer(instance.expandedConfig);
