@@ -6,6 +6,7 @@ import { listFilteredInstances } from '@incus/db/repositories/networks/nic-filte
 import { findNetworkAcl } from '@incus/db/repositories/networks/network-acls.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { SERVER_KEYS } from '@incus/drivers/network/config/bridge-settings.js';
 import { wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
 import { Loop } from '../../loop.js';
 import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
@@ -85,7 +86,11 @@ export class InstanceAclsReconciler implements AclEnforcer {
       if (after === undefined) this.changedAt.delete(Number(before?.['id']));
       else this.changedAt.set(Number(after['id']), revision);
     }
-    if (ofAcls.length > 0) this.reconcileInBackground();
+    // The rules name the DHCP and DNS servers of a bridge.
+    const hasNewServers = changes.some(
+      ({ table, before, after }) => table === 'networks_config' && SERVER_KEYS.has(String((after ?? before)?.['key'])),
+    );
+    if (ofAcls.length > 0 || hasNewServers) this.reconcileInBackground();
   }
 
   private reconcileInBackground(): void {

@@ -1,4 +1,4 @@
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { pino } from 'pino';
 import { InstanceAclsReconciler } from './instance-acls.reconciler.js';
@@ -36,4 +36,19 @@ test('the ACLs of an instance are applied once for each state of the database, a
   await reconciler.reconcile();
   await reconciler.reconcile();
   expect(applied).toEqual([1, 2, 2]);
+});
+
+test("the rules follow a change of a bridge's DNS servers, and no other key", () => {
+  let hear = (_commit: object): void => undefined;
+  const store = { revision: 1, readNow: jest.fn(() => []), watch: (listener: typeof hear) => void (hear = listener) };
+  const unused = {} as never;
+  const reconciler = new InstanceAclsReconciler(store as never, unused, unused, unused, unused, pino({ level: 'silent' }));
+  reconciler.start();
+  const passesAfter = (key: string): number => {
+    store.revision += 1;
+    hear({ revision: store.revision, changes: [{ table: 'networks_config', before: undefined, after: { key } }] });
+    return store.readNow.mock.calls.length;
+  };
+  expect([passesAfter('dns.domain'), passesAfter('dns.nameservers')]).toEqual([1, 2]);
+  reconciler.stop();
 });

@@ -11,6 +11,7 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import type { Store, View } from '@incus/db/store/store.js';
 import { capabilitiesOf, getNetworkType } from '@incus/drivers/network/registry.js';
 import { aclPolicy } from '@incus/drivers/network/firewall/acl-rules.js';
+import { bridgeSettings, serverAddresses } from '@incus/drivers/network/config/bridge-settings.js';
 import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
 import type { NetworkDriver, NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
@@ -139,6 +140,7 @@ export class NicAttachments {
       ipv4: allowedNets(fixed, 4),
       ipv6: allowedNets(fixed, 6),
       acl: lists.length === 0 ? undefined : aclPolicy(nic.device, lists, device),
+      ...(found === undefined || lists.length === 0 ? {} : { servers: serverAddresses(bridgeSettings(found.name, found.config)) }),
     };
   }
 

@@ -133,3 +133,12 @@ export const isLinkLocal = ({ gateway: { address } }: FamilySettings): boolean =
 const servesGuests = (ipv6: FamilySettings | undefined): boolean => ipv6 !== undefined && (ipv6.dhcp || ipv6.routing) && !isLinkLocal(ipv6);
 
 export const gatewayText = (family: FamilySettings): string => formatIp(family.gateway.address);
+
+/** The keys that {@link serverAddresses} depends on. */
+export const SERVER_KEYS: ReadonlySet<string> = new Set(['ipv4.address', 'ipv6.address', 'dns.nameservers']);
+
+/** Where the guests of a bridge find DHCP and DNS. */
+export const serverAddresses = ({ ipv4, ipv6, dns }: BridgeSettings): string[] => [
+  ...[ipv4, ipv6].filter((family) => family !== undefined).map(gatewayText),
+  ...dns.nameservers.map(formatIp),
+];

@@ -1,7 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { aclLines, aclPolicy } from './acl-rules.js';
-import { nicFilterRuleset } from './nic-filter.js';
+import { bridgeSettings, serverAddresses } from '../config/bridge-settings.js';
+import { nicFilterRuleset, NO_NIC_RULES } from './nic-filter.js';
 import { rulesetOf } from './nft-network.js';
 
 const lines = (rule: Partial<NetworkAclRule>, direction: 'ingress' | 'egress' = 'egress', log?: string): string[] =>
@@ -84,5 +85,18 @@ describe('rulesets', () => {
     expect(chainOf('fwd').indexOf('ip saddr { 10.9.0.0/16 }')).toBeLessThan(chainOf('fwd').indexOf('oifname "veth1" accept'));
     expect(chainOf('out')).not.toContain('iifname');
     expect(chainOf('out').endsWith('oifname "veth1" drop')).toBe(true);
+  });
+
+  test("a NIC on a managed bridge reaches the ports of DNS and DHCP only at the bridge's servers", () => {
+    const config = { 'ipv4.address': '10.1.2.1/24', 'ipv6.address': 'none', 'dns.nameservers': 'fd00::53,192.0.2.53' };
+    const script = nicFilterRuleset({
+      ...{ ...NO_NIC_RULES, instanceKey: 'c1', device: 'eth0', hostName: 'veth1', hwaddr: '10:66:6a:00:00:01' },
+      ...{ acl: aclPolicy('eth0', LISTS, {}), servers: serverAddresses(bridgeSettings('br0', config)) },
+    });
+    const open = (ports: string): string[] =>
+      [...script.matchAll(new RegExp(`"veth1" (.*?) ?${ports}.* accept`, 'g'))].map(([, to = '']) => to);
+    const servers = ['ip daddr 10.1.2.1', 'ip6 daddr fd00::53', 'ip daddr 192.0.2.53'];
+    for (const ports of ['tcp dport 53', 'udp dport . 53'])
+      expect(open(ports)).toEqual([...servers, 'ip daddr 255.255.255.255', 'ip6 daddr ff02::1:2', 'ip6 daddr fe80::/10']);
   });
 });

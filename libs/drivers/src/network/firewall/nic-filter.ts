@@ -14,6 +14,8 @@ export interface NicRules {
   readonly ipv6: readonly string[] | undefined;
   /** Undefined if the NIC has no ACLs. */
   readonly acl: AclPolicy | undefined;
+  /** The addresses of a managed bridge and its `dns.nameservers`. Undefined for other bridges, whose servers are unknown. */
+  readonly servers?: readonly string[];
 }
 
 /** No rules at all. */
@@ -48,11 +50,19 @@ function netOf(text: string, family: 4 | 6): IpInterface {
   return net;
 }
 
-const SERVICES = {
-  /** The bridge's services that every instance may use: DHCP, DNS and the ICMP that they need. */
-  toHost: ['udp dport { 53, 67, 547 }', 'tcp dport 53', 'icmpv6 type { 133, 143 }'],
-  fromHost: ['udp sport { 67, 547 }', 'icmpv6 type 134'],
-} as const;
+/**
+ * The bridge's services that every instance may use: DHCP, DNS and the ICMP that they need. Routed packets enter the host too, so without
+ * the destinations these ports would be open to the whole Internet.
+ */
+function servicesOfHost({ servers }: NicRules): string[] {
+  const matchOf = (address: string): string => `${address.includes(':') ? 'ip6' : 'ip'} daddr ${address} `;
+  const destinations = servers === undefined ? [''] : [...servers, ...ON_LINK].map(matchOf);
+  return [...destinations.flatMap((match) => [`${match}udp dport { 53, 67, 547 }`, `${match}tcp dport 53`]), 'icmpv6 type { 133, 143 }'];
+}
+
+const FROM_HOST = ['udp sport { 67, 547 }', 'icmpv6 type 134'] as const;
+/** DHCP broadcasts and link-local addresses, which are never routed. */
+const ON_LINK = ['255.255.255.255', 'ff02::1:2', 'fe80::/10'] as const;
 const NEIGHBOURS = ['ether type arp', 'icmpv6 type { 135, 136 }'] as const;
 
 interface Side {
@@ -163,9 +173,9 @@ export function nicFilterRuleset(filter: NicFilter): string {
   const to = { packets: `oifname "${filter.hostName}"`, direction: 'ingress' } as const;
   // The kernel rejects frames only where they come in.
   const access = {
-    in: accessRules(filter, [from], SERVICES.toHost, true),
+    in: accessRules(filter, [from], servicesOfHost(filter), true),
     fwd: accessRules(filter, [from, to], [], false),
-    out: accessRules(filter, [to], SERVICES.fromHost, false),
+    out: accessRules(filter, [to], FROM_HOST, false),
   };
   const lines = [
     ...clearLines(name),
