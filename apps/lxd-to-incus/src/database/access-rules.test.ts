@@ -29,22 +29,20 @@ function converted(kind: 'lxd' | 'incus', config: Config, more = ''): { readonly
   };
 }
 
-test.each<[Config, Config]>([
-  [SCRIPTLET, SCRIPTLET],
-  [{ ...SCRIPTLET, 'authorization.client.oidc': 'scriptlet', 'authorization.client.tls': 'scriptlet' }, SCRIPTLET],
-  [OPENFGA, OPENFGA],
-  [{ ...renamed, 'authorization.client.oidc': 'openfga' }, OPENFGA],
-  [{ 'authorization.client.oidc': 'deny' }, { 'authorization.client.oidc': 'deny' }],
-])('access rules of Incus are carried over: %j', (config, carried) => {
-  expect(converted('incus', config)).toEqual({ obstacles: [], config: carried });
+test.each<Config>([
+  SCRIPTLET,
+  { ...SCRIPTLET, 'authorization.client.oidc': 'scriptlet', 'authorization.client.tls': 'allow' },
+  { ...SCRIPTLET, 'authorization.client.default': 'scriptlet' },
+  OPENFGA,
+  { ...renamed, 'authorization.client.tls': 'openfga', 'authorization.openfga.tls.identifier': 'fingerprint' },
+  { 'authorization.client.oidc': 'deny', 'authorization.client.unix': 'deny', 'authorization.client.tls-restricted': 'tls' },
+])('access rules of Incus are carried over: %j', (config) => {
+  expect(converted('incus', config)).toEqual({ obstacles: [], config });
 });
 
 test.each<['lxd' | 'incus', string, Config]>([
   ['incus', 'authorization.scriptlet', { 'authorization.scriptlet': 'load("other")' }],
-  ['incus', 'authorization.client.tls', { 'authorization.client.tls': 'deny' }],
-  ['incus', 'authorization.client.tls', { ...renamed, 'authorization.client.tls': 'openfga' }],
-  ['incus', 'authorization.client.oidc', { 'authorization.client.oidc': 'scriptlet' }],
-  ['incus', 'authorization.client.default', { ...SCRIPTLET, 'authorization.client.default': 'scriptlet' }],
+  ['incus', 'authorization.client.tls', { 'authorization.client.tls': 'future' }],
   ['incus', 'authorization.future', { 'authorization.future': 'strict' }],
   ['lxd', 'rbac.api.url', { 'rbac.api.url': 'https://rbac.example.org' }],
   ['lxd', 'candid.api.url', { 'candid.api.url': 'https://candid.example.org' }],

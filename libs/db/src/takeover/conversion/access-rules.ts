@@ -1,4 +1,4 @@
-import { AUTHORIZATION_KEY } from '@incus/api/server/server-config-keys.js';
+import { AUTHORIZATION_KEY, serverConfigKey } from '@incus/api/server/server-config-keys.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { removalNote } from '@incus/api/values/removed-keys.js';
 import type { Connection } from '../../sqlite/connection.js';
@@ -12,12 +12,8 @@ type Config = ReadonlyMap<string, string>;
 /** Why an authorization scriptlet cannot run here; undefined if it can. */
 export type ScriptletCheck = (source: string) => string | undefined;
 
-const OPENFGA_KEYS = ['openfga.api.url', 'openfga.api.token', 'openfga.store.id'];
 const OIDC_ROUTE = 'authorization.client.oidc';
 const UNSET = 'Unset it on the source, and give roles with "incus auth" afterwards';
-
-/** Since 7.3, Incus routes each class of client to one authorizer. These are its defaults. */
-const ROUTES = { unix: 'allow', tls: 'allow', 'tls-restricted': 'tls', oidc: 'allow' } as const;
 
 const configOf = (taken: Connection): Config =>
   new Map(taken.all<{ key: string; value: string }>('SELECT key, value FROM config').map(({ key, value }) => [key, value]));
@@ -28,10 +24,8 @@ const aboutKey = (key: string): string => `server configuration key "${key}"`;
  * Runs before unknown keys are removed.
  */
 export function carryAccessRules(taken: Connection, source: SourceDatabase, kind: SourceFacts['kind'], check: ScriptletCheck): Finding[] {
-  for (const key of OPENFGA_KEYS) taken.run('UPDATE OR IGNORE config SET key = ? WHERE key = ?', key, `authorization.${key}`);
   const config = configOf(taken);
   return [
-    ...carryRoutes(taken, config),
     ...unknownRules(config, kind),
     ...scriptletFindings(taken, config, check),
     ...identityFindings(source, config),
@@ -39,41 +33,18 @@ export function carryAccessRules(taken: Connection, source: SourceDatabase, kind
   ];
 }
 
-function carryRoutes(taken: Connection, config: Config): Finding[] {
-  taken.run("DELETE FROM config WHERE key LIKE 'authorization.client.%'");
-  return Object.entries(ROUTES).flatMap(([client, builtIn]) => {
-    const key = [`authorization.client.${client}`, 'authorization.client.default'].find((one) => config.has(one));
-    const route = config.get(key ?? '') ?? builtIn;
-    if (client === 'oidc' && route === 'deny') taken.run("INSERT INTO config (key, value) VALUES (?, 'deny')", OIDC_ROUTE);
-    if (key === undefined || isEnforced(client, route, config)) return [];
-    return [obstacle(aboutKey(key), `routes "${client}" clients to "${route}", which a takeover does not carry over`, UNSET)];
-  });
-}
-
-/** Whether clients of a class get no more rights here than by their route on the source. */
-function isEnforced(client: string, route: string, config: Config): boolean {
-  switch (route) {
-    case 'allow':
-      return true;
-    case 'tls':
-      return client === 'tls-restricted';
-    case 'scriptlet':
-      return client !== 'unix' && config.has(AUTHORIZATION_KEY);
-    case 'openfga':
-      return client === 'oidc' && OPENFGA_KEYS.every((key) => config.has(key));
-    default:
-      return client === 'oidc' && route === 'deny';
-  }
-}
-
 function unknownRules(config: Config, kind: SourceFacts['kind']): Finding[] {
-  return [...config.keys()].flatMap((key) => {
+  return [...config].flatMap(([key, value]) => {
     if (key === 'rbac.api.url' || key === 'candid.api.url')
       return [obstacle(aboutKey(key), `limits access, and is not available here${removalNote('server', key)}`, UNSET)];
     if (key === 'openfga.api.url' && kind === 'lxd')
       return [obstacle(aboutKey(key), "names an OpenFGA store with LXD's model, which differs from that of Incus", UNSET)];
-    const isKnown = key === AUTHORIZATION_KEY || /^authorization\.client\.(default|unix|tls|tls-restricted|oidc)$/.test(key);
-    return key.startsWith('authorization.') && !isKnown ? [obstacle(aboutKey(key), 'is about access, and is unknown here', UNSET)] : [];
+    if (!key.startsWith('authorization.')) return [];
+    // The keys mean the same here, or allow less: a route to an authorizer that is not configured denies.
+    const rule = serverConfigKey(key);
+    if (rule === undefined) return [obstacle(aboutKey(key), 'is about access, and is unknown here', UNSET)];
+    const error = rule.check(value);
+    return error === undefined ? [] : [obstacle(aboutKey(key), `is about access, and is invalid here: ${error}`, UNSET)];
   });
 }
 
@@ -84,7 +55,7 @@ function scriptletFindings(taken: Connection, config: Config, check: ScriptletCh
   if (error !== undefined) return [obstacle(aboutKey(AUTHORIZATION_KEY), `cannot run here: ${error}`, 'Change it on the source')];
   const hasRestricted = taken.get('SELECT 1 FROM certificates WHERE restricted = 1') !== undefined;
   const narrower = hasRestricted ? ', and restricted certificates stay limited to their projects whatever it allows' : '';
-  return [change(aboutKey(AUTHORIZATION_KEY), `applies to every remote client here${narrower}`)];
+  return [change(aboutKey(AUTHORIZATION_KEY), `applies here to every remote client without a different route${narrower}`)];
 }
 
 function identityFindings(source: SourceDatabase, config: Config): Finding[] {
