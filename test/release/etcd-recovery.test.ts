@@ -41,7 +41,7 @@ test('members go back to a backup of etcd when the operator says so', async () =
   for (const daemon of [one, two]) await daemon.stop();
   await restore();
   for (const daemon of [one, two]) {
-    expect(offlineCommand(daemon, 'recover-etcd', '--from', 'etcd', '-q')).toContain('Done');
+    expect(offlineCommand(daemon, 'recover-etcd', '--from', 'etcd', '--yes')).toContain('Done');
     await daemon.launch();
     expect(profiles(daemon)).toEqual(['default', 'saved']);
   }

@@ -32,6 +32,7 @@ Log of this member:
   incusd cluster export-database FILE
   incusd cluster restore-database FILE [--as NAME] [--dry-run] [--yes] [--force] [--detach-ovn]
 
+Commands with -q ask for confirmation unless you give -q or --yes.
 INCUS_DIR is the state directory (default /var/lib/incus).`;
 
 export type ClusterLogPaths = MemberPaths;
@@ -61,7 +62,7 @@ export async function runClusterCommand(args: readonly string[], paths: ClusterL
     });
     const [command, ...rest] = positionals;
     if (values.help === true || command === undefined) return say(print, CLUSTER_USAGE);
-    const [isDryRun, isQuiet, isForced] = [values['dry-run'] === true, values.quiet === true, values.force === true];
+    const [isDryRun, isQuiet, isForced] = [values['dry-run'] === true, values.quiet === true || values.yes === true, values.force === true];
     if (usesEtcd(paths)) refuseOnEtcd(command, isForced);
     switch (command) {
       case 'show':
