@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
-import { networkInterfaces } from 'node:os';
 import { joinHostPort } from '@incus/base/host-port.js';
 import type { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js';
+import { hostAddresses } from '@incus/drivers/host/network/host-addresses.js';
 import { type Handlers, listenTls, parseListenAddress, type TlsListener } from '../http/listeners.js';
 import { errorBody } from '../http/fault.filter.js';
 import { ServerCertificate } from '../member/certificate.js';
@@ -70,11 +70,7 @@ export class HttpsListener {
     const { address } = this;
     if (address === undefined) return [];
     if (address.host !== '' && address.host !== '::' && address.host !== '0.0.0.0') return [joinHostPort(address.host, address.port)];
-    return Object.values(networkInterfaces())
-      .flatMap((entries) => entries ?? [])
-      .filter((entry) => !entry.internal && !entry.address.startsWith('fe80:'))
-      .filter((entry) => address.host !== '0.0.0.0' || entry.family === 'IPv4')
-      .map((entry) => joinHostPort(entry.address, address.port));
+    return hostAddresses(address.host === '0.0.0.0').map((host) => joinHostPort(host, address.port));
   }
 
   /**
