@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { existsSync, linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -127,3 +127,13 @@ test.each([
 ])('compression %j: %j', (commandLine, problem) => {
   expect(compressionError(commandLine)).toBe(problem);
 });
+
+test.each(['none', 'gzip', 'xz -0'])(
+  'a file that cannot be written is named as the cause, with the compression %s',
+  async (compression) => {
+    // More than the pipes hold, so that the programs are still writing.
+    writeFileSync(join(folder, 'volume/rootfs/big'), randomBytes(4 * 1024 * 1024));
+    mkdirSync(join(folder, 'image'));
+    await expect(pack(compression)).rejects.toThrow('EISDIR');
+  },
+);

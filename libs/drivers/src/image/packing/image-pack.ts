@@ -272,24 +272,27 @@ async function through<T>(tar: Stage, compression: Compression, request: Omit<Pa
   }
 }
 
-/** Resolves when everything went well. A program that failed is the cause; that the streams around it broke is the echo. */
+/** What a stream reports when its other end has failed. */
+const ECHOES: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'ERR_STREAM_PREMATURE_CLOSE', 'ERR_STREAM_DESTROYED']);
+
+/** Resolves when everything went well. One failure breaks all streams and programs, so this looks for the cause. */
 async function finish(flows: readonly Promise<unknown>[], stages: readonly Stage[], stop: () => void): Promise<void> {
-  const outcomes = await Promise.allSettled(
-    flows.map((flow) =>
-      flow.catch((error: unknown) => {
-        stop();
-        throw error;
-      }),
-    ),
-  );
-  const broken = outcomes.find((outcome) => outcome.status === 'rejected');
+  const errors: unknown[] = [];
+  const record = (error: unknown): void => {
+    errors.push(error);
+    stop();
+  };
+  await Promise.all(flows.map((flow) => flow.catch(record)));
+  const failures: string[] = [];
   for (const stage of stages) {
     const status = await stage.program.exited;
-    const wasKilled = broken !== undefined && status === KILLED;
+    const wasKilled = errors.length > 0 && status === KILLED;
     if (status !== 0 && status !== stage.tolerated && !wasKilled)
-      throw new Fault('internal', `Failed to pack the image: ${stage.name}: ${stage.said() || `exit status ${status}`}`);
+      failures.push(`${stage.name}: ${stage.said() || `exit status ${status}`}`);
   }
-  if (broken !== undefined) throw broken.reason;
+  const cause = errors.find((error) => !ECHOES.has((error as NodeJS.ErrnoException | undefined)?.code));
+  if (cause === undefined && failures.length > 0) throw new Fault('internal', `Failed to pack the image: ${failures.reverse().join('; ')}`);
+  if (errors.length > 0) throw cause ?? errors[0];
 }
 
 async function* inTurn(...sources: readonly (AsyncIterable<Buffer> | undefined)[]): AsyncGenerator<Buffer> {
