@@ -108,7 +108,7 @@ export class TreeFiles {
       const writing = client.openWriteStream(path, { mode: options.mode ?? FILE_MODE }, options).then((file) => pipeline(content, file));
       await named('open', path, writing);
       // An agent in a virtual machine does not look at the mode before.
-      if (!existed) await client.setStat(path, { ...ownerOf(options), mode: options.mode ?? FILE_MODE });
+      if (!existed) await own(client, path, { ...options, mode: options.mode ?? FILE_MODE }, () => client.remove(path));
     });
     this.tree.announce('pushed', path);
   }
@@ -127,7 +127,7 @@ export class TreeFiles {
     await this.change(async (client) => {
       if ((await statIfThere(client, path)) !== undefined) return;
       await named('mkdir', path, client.mkdir(path, { mode: options.mode ?? DIRECTORY_MODE }));
-      await client.setStat(path, { ...ownerOf(options), mode: options.mode ?? DIRECTORY_MODE });
+      await own(client, path, { ...options, mode: options.mode ?? DIRECTORY_MODE }, () => client.rmdir(path));
       this.tree.announce('pushed', path);
     });
   }
@@ -233,6 +233,17 @@ const ownerOf = ({ uid, gid, mode }: Ownership): { uid?: number; gid?: number; m
   ...(uid === undefined && gid === undefined ? {} : { uid: uid ?? 0, gid: gid ?? 0 }),
   ...(mode === undefined ? {} : { mode }),
 });
+
+/** Gives a new file its owner and mode. If the owner is impossible, the file is removed: a second try would find it, and leave it to root. */
+async function own(client: SftpClient, path: string, wanted: Ownership, remove: () => Promise<void>): Promise<void> {
+  try {
+    await client.setStat(path, ownerOf(wanted));
+  } catch (error) {
+    if (!(error instanceof SftpError) || !/invalid argument|value too large/.test(error.detail)) throw error;
+    await remove();
+    throw new Fault('invalid', `The owner ${wanted.uid ?? 0}:${wanted.gid ?? 0} is outside the ID map of the instance`);
+  }
+}
 
 /** The guest's refusals in HTTP's words, as Incus translates them. */
 function faultOf(error: unknown): unknown {

@@ -55,7 +55,7 @@ async function copy(push: CpPush, entry: Entry): Promise<void> {
   if (stats.isSymbolicLink()) return makeSymlink(sftp, target, await onFiles(() => readlink(path)));
   const isSource = entry.above.length === 0;
   const mode = (isSource ? push.mode : undefined) ?? localMode(stats) & (rules.archive ? 0o7777 : 0o777);
-  const ownership = rules.archive ? { uid: owner.uid ?? stats.uid, gid: owner.gid ?? stats.gid, mode } : { ...owner, mode };
+  const ownership = { ...owner, mode, local: rules.archive ? stats : undefined };
   if (stats.isDirectory()) await copyDirectory(push, entry, ownership);
   else if (stats.isFile() || isSource) await send(push.cli, sftp, { name: path, handle: undefined, stats }, target, ownership);
   else throw new Error(`'${path}' isn't a supported file type`);

@@ -104,14 +104,11 @@ async function pushEach(
   options: PushOptions,
 ): Promise<void> {
   const sources = await openSources(names);
-  const wanted = ({ stats }: Source): { uid: number; gid: number } => ({
-    uid: options.uid >= 0 ? options.uid : stats.uid,
-    gid: options.gid >= 0 ? options.gid : stats.gid,
-  });
+  const [uid, gid] = [options.uid, options.gid].map((id) => (id < 0 ? undefined : id));
   try {
     for (const source of sources) {
       const target = targetOf(source.name);
-      const owner = wanted(source);
+      const owner = { uid, gid, local: source.stats };
       if (options['create-dirs']) await makeParents(sftp, posix.dirname(target), owner);
       const mode = parseMode(options.mode) ?? localMode(source.stats);
       await send(cli, sftp, source, target, options.keepOwnership ? {} : { ...owner, mode });
@@ -126,7 +123,7 @@ async function pushTrees(cli: Cli, sftp: SftpClient, sources: readonly string[],
   if (options['create-dirs']) {
     const [first] = await openSources(sources.slice(0, 1));
     await first!.handle?.close();
-    await makeParents(sftp, target, { uid: first!.stats.uid, gid: first!.stats.gid, mode: localMode(first!.stats) });
+    await makeParents(sftp, target, { local: first!.stats, mode: localMode(first!.stats) });
   }
   for (const source of sources) {
     const base = source === '..' ? '.' : source.slice(0, source.lastIndexOf('/') + 1);
@@ -142,7 +139,7 @@ async function pushTree(cli: Cli, sftp: SftpClient, path: string, targetOf: (pat
     throw new Error(`Failed to walk path for ${path}: ${systemErrorText(error) ?? String(error)}`, { cause: error });
   }
   const target = targetOf(path);
-  const owner = { uid: stats.uid, gid: stats.gid, mode: localMode(stats) };
+  const owner = { local: stats, mode: localMode(stats) };
   if (stats.isSymbolicLink()) return makeSymlink(sftp, target, await onFiles(() => readlink(path)));
   if (stats.isFile()) return send(cli, sftp, { name: path, handle: undefined, stats }, target, owner);
   if (!stats.isDirectory()) throw new Error(`'${path}' isn't a supported file type`);

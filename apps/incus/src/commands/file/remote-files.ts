@@ -9,6 +9,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Readable } from 'node:stream';
 import type { Cli } from '../../cli/cli.js';
 import { quoted } from '../../output/go-text.js';
+import { printErrorLine } from '../../output/stdio.js';
 
 /** Owner and permissions a file shall get; what is undefined stays as it is. */
 export interface Ownership {
@@ -16,6 +17,8 @@ export interface Ownership {
   readonly gid?: number | undefined;
   /** Permission bits. */
   readonly mode?: number | undefined;
+  /** The owner of the local file. It stands in for IDs that are not given, if the instance has its IDs. */
+  readonly local?: { readonly uid: number; readonly gid: number } | undefined;
 }
 
 /** A path inside something that has files: an instance, or a custom volume. */
@@ -88,11 +91,38 @@ export function parseMode(given: string): number | undefined {
 /** Everything that chmod sets, the sticky bit and those that change the user included. */
 export const modeBits = (mode: number): number => mode & 0o7777;
 
+/** Every container has the IDs below this one. */
+const COMMON_IDS = 65_536;
+const SET_ID_BITS = 0o6000;
+const reported = new Set<string>();
+
+/** @returns False if an ID is outside the instance's ID map. */
+async function changeOwner(sftp: SftpClient, path: string, uid: number, gid: number): Promise<boolean> {
+  try {
+    await sftp.setStat(path, { uid, gid });
+    return true;
+  } catch (error) {
+    if (error instanceof SftpError && /invalid argument|value too large/.test(error.detail)) return false;
+    throw error;
+  }
+}
+
 /** Changes go by path, not by handle, so that they apply to what a link points to, as writes do. */
-export async function applyOwnership(sftp: SftpClient, path: string, { uid, gid, mode }: Ownership): Promise<void> {
+export async function applyOwnership(sftp: SftpClient, path: string, { uid, gid, mode, local }: Ownership): Promise<void> {
   const current = await sftp.stat(path);
-  if (uid !== undefined || gid !== undefined) await sftp.setStat(path, { uid: uid ?? current.uid, gid: gid ?? current.gid });
-  if (mode !== undefined) await sftp.setStat(path, { mode });
+  const [ownUid, ownGid] = [uid ?? current.uid ?? 0, gid ?? current.gid ?? 0];
+  const [wantedUid, wantedGid] = [uid ?? local?.uid ?? ownUid, gid ?? local?.gid ?? ownGid];
+  const isOwned = (uid ?? gid ?? local) === undefined || (await changeOwner(sftp, path, wantedUid, wantedGid));
+  if (!isOwned) {
+    const isPartlyOwned = (await changeOwner(sftp, path, wantedUid, ownGid)) || (await changeOwner(sftp, path, ownUid, wantedGid));
+    if (!isPartlyOwned && !(await changeOwner(sftp, path, ownUid, ownGid)))
+      throw new Error(`Cannot give ${path} to ${ownUid}:${ownGid}: that owner is outside the ID map of the instance`);
+    const warning = `Warning: the owner ${wantedUid}:${wantedGid} is outside the ID map of the instance, and is not kept. Use --uid and --gid`;
+    if (!reported.has(warning)) printErrorLine(warning);
+    reported.add(warning);
+  }
+  // A program must not become set-user-ID for a different owner, such as root.
+  if (mode !== undefined) await sftp.setStat(path, { mode: isOwned ? mode : mode & ~SET_ID_BITS });
 }
 
 export async function writeFile(
@@ -101,8 +131,21 @@ export async function writeFile(
   content: Readable | AsyncIterable<Buffer>,
   owner: Ownership,
 ): Promise<void> {
+  if (Math.max(owner.uid ?? 0, owner.gid ?? 0) >= COMMON_IDS) await tryOwner(sftp, path, owner);
   await pipeline(content, sftp.createWriteStream(path));
   await applyOwnership(sftp, path, owner);
+}
+
+/** Finds out whether the instance has the owner, before the file loses its content. */
+async function tryOwner(sftp: SftpClient, path: string, { uid, gid }: Ownership): Promise<void> {
+  const isNew = (await lstatIfPresent(sftp, path)) === undefined;
+  if (isNew) await pipeline([], sftp.createWriteStream(path));
+  try {
+    await applyOwnership(sftp, path, { uid, gid });
+  } catch (error) {
+    if (isNew) await sftp.remove(path);
+    throw error;
+  }
 }
 
 export async function lstatIfPresent(sftp: SftpClient, path: string): Promise<FileAttributes | undefined> {
