@@ -10,6 +10,7 @@ import { localDate } from '../output/dates.js';
 import { byColumns } from '../output/natural-sort.js';
 import { checkListFormat, printListing, yamlOf } from '../output/render.js';
 import { print, printLine } from '../output/stdio.js';
+import { requireProject } from '../cli/known-project.js';
 
 const DEFAULT_COLUMNS = 'itdscC';
 const HISTORY_COLUMNS = 'idrusEe';
@@ -97,6 +98,7 @@ Columns (-c):
     const live = Object.values(value ?? {}).flat();
     const wanted = { ...scope, limit: flags.limit || undefined, status: flags.status || undefined, before: flags.before || undefined };
     const operations = flags.all ? await withHistory(client, live, wanted) : live;
+    if (operations.length === 0 && !flags['all-projects']) await requireProject(client);
     const usual = `${flags.all ? HISTORY_COLUMNS : DEFAULT_COLUMNS}${clustered ? 'L' : ''}`;
     const columns = parseColumns(COLUMNS, flags.columns === DEFAULT_COLUMNS ? usual : flags.columns);
     const rows = rowsOf(columns, operations);

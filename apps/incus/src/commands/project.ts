@@ -16,6 +16,7 @@ import { pairsOf, yamlFromStdin } from './objects/create.js';
 import type { ObjectKind } from './objects/kind.js';
 import { locate } from './objects/kind.js';
 import { editVerb, getVerb, renameVerb, setVerb, showVerb, unsetVerb } from './objects/verbs.js';
+import { FILTER_HELP, filtered, remoteAndFilters } from './objects/filters.js';
 
 const KIND: ObjectKind = {
   noun: 'project',
@@ -98,9 +99,11 @@ const COLUMNS: Readonly<Record<string, Column<Row>>> = {
 const list = command({
   name: 'list',
   aliases: ['ls'],
-  usage: '[<remote>:]',
+  usage: '[<remote>:] [<filter>...]',
   short: 'List projects',
   long: `List projects
+
+${FILTER_HELP}
 
 Default column layout: nipvbwzdu
 
@@ -114,12 +117,14 @@ w - Networks
 z - Network Zones
 d - Description
 u - Used By`,
-  arity: [0, 1],
+  arity: [0, -1],
   flags: { columns: columnsFlag(DEFAULT_COLUMNS), format: formatFlag() },
   check: (flags) => checkListFormat(flags.format),
   async run({ cli, args, flags }) {
-    const { client } = await cli.resource(args[0] ?? `${cli.config.defaultRemote}:`);
-    const { value } = await client.get<Project[]>('/1.0/projects', { query: { recursion: 1 } });
+    const { remote, filters } = remoteAndFilters(cli.config, args);
+    const client = await cli.server(remote);
+    const { value: all } = await client.get<Project[]>('/1.0/projects', { query: { recursion: 1 } });
+    const value = filtered(all, filters, 'Project');
     const current = client.project || 'default';
     const columns = parseColumns(COLUMNS, flags.columns);
     printListing(flags.format, {

@@ -9,6 +9,7 @@ import { type InstanceUsage, instanceUsages } from '../output/instance-usage.js'
 import { renderListing } from '../output/render.js';
 import { binarySize } from '../output/sizes.js';
 import { print, printLine, printRaw } from '../output/stdio.js';
+import { requireProject } from '../cli/known-project.js';
 
 const DEFAULT_COLUMNS = 'numD';
 const MIN_REFRESH_S = 10;
@@ -63,6 +64,7 @@ Columns (-c):
     const columns = parseColumns(COLUMNS, all && flags.columns === DEFAULT_COLUMNS ? `e${DEFAULT_COLUMNS}` : flags.columns);
     const { client } = await cli.resource(args[0] ?? '');
     const members = await membersOf(client);
+    if (!all) await requireProject(client);
     const asked = all ? client.useProject('') : client;
     await new Screen(async (order) => {
       const figures = await Promise.all(members.map((member) => metricsText(member === '' ? asked : asked.useTarget(member))));

@@ -7,6 +7,7 @@ import { localDate } from '../output/dates.js';
 import { checkListFormat, yamlOf } from '../output/render.js';
 import { print } from '../output/stdio.js';
 import { printObjects } from './objects/listing.js';
+import { requireProject } from '../cli/known-project.js';
 
 const USAGE = '[<remote>:]<warning-uuid>';
 const DEFAULT_COLUMNS = 'utSscpLl';
@@ -46,6 +47,7 @@ Columns (-c):
   async run({ cli, args, flags }) {
     const { client } = await cli.resource(args[0] ?? '');
     const { value } = await client.get<Warning[] | null>('/1.0/warnings', { query: { recursion: 1 } });
+    if ((value ?? []).length === 0) await requireProject(client);
     const clustered = await client.isClustered();
     if (!clustered && flags.columns !== DEFAULT_COLUMNS && flags.columns.includes('L'))
       throw new Error("Can't specify column L when not clustered");

@@ -105,3 +105,14 @@ describe('filter', () => {
     expect(compileFilter('locations eq []')({ locations: null })).toBe(true);
   });
 });
+
+test.each([
+  ['status eq stopped,running', true],
+  ['status ne stopped,running', false],
+  ['status eq stopped,frozen', false],
+  ['name eq c[0-9]{1,2}', true],
+  ['expanded_config.i.os eq busybox', true],
+  ['expanded_config.image.o eq busybox', false],
+])('the lists and abbreviations that clients of 7.0 send: %s', (filter, expected) => {
+  expect(compileFilter(filter)(instance)).toBe(expected);
+});

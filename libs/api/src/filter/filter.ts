@@ -4,15 +4,17 @@
  * Invariants, all of them the contract's:
  * 1. Clauses are joined left to right; `and` binds no stronger than `or`.
  * 2. Only `eq` and `ne` exist. On text they match a regular expression without regard to case, anchored at both ends unless it
- *    contains `^` or `$` itself; an expression RE2 refuses is compared as plain text.
+ *    contains `^` or `$` itself; an expression RE2 refuses is compared as plain text. A value with commas is also a list of plain texts.
  * 3. A value in double quotes may contain spaces, and must contain one: a closing quote counts only at the end of a later word.
  * 4. A field that is missing or of a kind that cannot be compared is an error, but an absent key of a text map is an empty text.
+ *    The namespace of such a key may be abbreviated.
  */
 
 import { Fault, invalid } from '@incus/base/fault.js';
 
 import { quote } from '../values/go-text.js';
 import { compileRegex, type StepMeter } from './linear-regex.js';
+import { keyMeantBy } from './short-keys.js';
 
 /**
  * Reads a filter once, for use on many objects in the shape they have on the wire.
@@ -108,10 +110,10 @@ function textMatcher(value: string, meter: StepMeter): (text: string) => boolean
   const isShort = source.length <= EXPRESSION_LENGTH_MAX;
   if (isShort) meter(STEPS_PER_CLAUSE * (source.length + 1));
   const regex = isShort ? compileRegex(source, { ignoreCase: true, meter }) : undefined;
-  if (regex !== undefined) return (text) => regex.test(text);
   const lower = value.toLowerCase();
+  const literals = new Set([...(regex === undefined ? [lower] : []), ...(lower.includes(',') ? [lower, ...lower.split(',')] : [])]);
   // No character has a shorter lower case, so a longer text is not converted.
-  return (text) => text.length <= lower.length && text.toLowerCase() === lower;
+  return (text) => (literals.size > 0 && text.length <= lower.length && literals.has(text.toLowerCase())) || regex?.test(text) === true;
 }
 
 function matchClause(clause: CompiledClause, object: unknown): boolean {
@@ -225,7 +227,11 @@ export function valueOf(object: unknown, field: string): unknown {
 const TEXT_MAPS: ReadonlySet<string> = new Set(['config', 'expanded_config', 'properties', 'kernel_features', 'lxc_features']);
 const DEVICE_MAPS: ReadonlySet<string> = new Set(['devices', 'expanded_devices']);
 
-const textOf = (map: unknown, key: string): string => (isObject(map) && Object.hasOwn(map, key) ? String(map[key]) : '');
+function textOf(map: unknown, given: string): string {
+  if (!isObject(map)) return '';
+  const key = keyMeantBy(given, map);
+  return key === undefined ? '' : String(map[key]);
+}
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null && !Array.isArray(value);
 

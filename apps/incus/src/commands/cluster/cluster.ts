@@ -22,6 +22,7 @@ import { add, listTokens, revokeToken } from './tokens.js';
 import { upgrade } from './upgrade.js';
 import { readKeyPair } from '../../input/key-pair-files.js';
 import { join } from './join.js';
+import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
 
 const USAGE = '[<remote>:]<member>';
 
@@ -41,9 +42,11 @@ const columnsFor = (format: string): Readonly<Record<string, Column<ClusterMembe
 const list = command({
   name: 'list',
   aliases: ['ls'],
-  usage: '[<remote>:]',
+  usage: '[<remote>:] [<filter>...]',
   short: 'List all the cluster members',
   long: `List all the cluster members
+
+${FILTER_HELP}
 
 Default column layout: nurafdsm
 
@@ -57,7 +60,7 @@ Columns (-c):
     s - Status
     m - Message
     v - Version (added to the default table if the server reports it)`,
-  arity: [0, 1],
+  arity: [0, -1],
   flags: {
     columns: columnsFlag(DEFAULT_COLUMNS),
     format: formatFlag(),
@@ -66,9 +69,11 @@ Columns (-c):
   check: (flags) => checkListFormat(flags.format),
   async run({ cli, args, flags, given }) {
     if (cli.flags.project !== '' && flags['all-projects']) throw new Error("Can't specify --project with --all-projects");
-    const { client } = await cli.resource(args[0] ?? '');
+    const { remote, filters } = remoteAndFilters(cli.config, args);
+    const client = await cli.server(remote);
     await requireCluster(client);
-    const { value } = await client.get<ClusterMember[]>('/1.0/cluster/members', { query: { recursion: 1 } });
+    const { value: all } = await client.get<ClusterMember[]>('/1.0/cluster/members', { query: { recursion: 1 } });
+    const value = filtered(all, filters, 'ClusterMember', { name: 'server_name' });
     const known = columnsFor(flags.format);
     // Scripts count the columns of the other formats.
     const showsVersion = !given.has('columns') && flags.format.startsWith('table') && value.some((it) => it.x_release !== undefined);

@@ -19,6 +19,7 @@ import type { ObjectKind } from '../objects/kind.js';
 import { refuseProjectFlag } from '../auth/project-flag.js';
 import { editVerb, showVerb } from '../objects/verbs.js';
 import { listTokens, revokeToken } from './trust-tokens.js';
+import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
 
 const KIND: ObjectKind = {
   noun: 'certificate',
@@ -137,9 +138,11 @@ const COLUMNS: Readonly<Record<string, Column<Row>>> = {
 const list = command({
   name: 'list',
   aliases: ['ls'],
-  usage: '[<remote>:]',
+  usage: '[<remote>:] [<filter>...]',
   short: 'List trusted clients',
   long: `List trusted clients
+
+${FILTER_HELP}
 
 Default column layout: ntdfe
 
@@ -153,13 +156,15 @@ Columns (-c):
   e - Expiry date
   r - Whether the certificate is restricted
   p - Projects, one per line`,
-  arity: [0, 1],
+  arity: [0, -1],
   flags: { columns: columnsFlag(DEFAULT_COLUMNS), format: formatFlag() },
   check: (flags) => checkListFormat(flags.format),
   async run({ cli, args, flags }) {
     const columns = parseColumns(COLUMNS, flags.columns);
-    const { client } = await cli.resource(args[0] ?? '');
-    const { value } = await client.get<Certificate[]>('/1.0/certificates', { query: { recursion: 1 } });
+    const { remote, filters } = remoteAndFilters(cli.config, args);
+    const client = await cli.server(remote);
+    const { value: all } = await client.get<Certificate[]>('/1.0/certificates', { query: { recursion: 1 } });
+    const value = filtered(all, filters, 'Certificate');
     const rows = value.map((certificate) => {
       if (!certificate.certificate.includes('-----BEGIN')) throw new Error('Invalid certificate');
       return { certificate, parsed: new X509Certificate(certificate.certificate) };

@@ -1,15 +1,13 @@
 import type { Image } from '@incus/api/images/image.js';
-import type { IncusClient } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';
 import { parseColumns, rowsOf } from '../../output/columns.js';
-import { fieldsOf } from '../../output/conform.js';
 import { localDate } from '../../output/dates.js';
 import { byBytes } from '../../output/go-text.js';
 import { byColumns } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
-import { abbreviates, pattern, serverFilter, splitFilters } from '../instance/list-filter.js';
+import { filterTest, keyAndValue, remoteAndFilters, valueMatcher } from '../objects/filters.js';
 
 const DEFAULT_COLUMNS = 'lfpdatsu';
 
@@ -69,13 +67,14 @@ Columns (-c):
   },
   check: (flags) => checkListFormat(flags.format),
   async run({ cli, args, flags }) {
-    const { remote, name } = cli.config.parseRemote(args[0] ?? '');
+    const { remote, filters } = remoteAndFilters(cli.config, args);
     const client = await cli.imageServer(remote);
-    const filters = [...(name === '' ? [] : [name]), ...args.slice(1)];
     const wanted = flags['all-projects'] && flags.columns === DEFAULT_COLUMNS ? `e${DEFAULT_COLUMNS}` : flags.columns;
     const columns = parseColumns(COLUMNS, wanted);
-    const { images, rest } = await fetchImages(client, filters, flags['all-projects']);
-    const shown = images.filter((image) => rest.every((filter) => matches(filter, image)));
+    const query = { recursion: 1, 'all-projects': flags['all-projects'] ? 'true' : undefined };
+    const { value: images } = await client.get<Image[]>('/1.0/images', { query });
+    const tests = filters.map(imageTest);
+    const shown = images.filter((image) => tests.every((test) => test(image)));
     printListing(flags.format, {
       header: columns.map((column) => column.name),
       rows: rowsOf(columns, shown).sort(byColumns),
@@ -85,34 +84,11 @@ Columns (-c):
   },
 });
 
-interface Fetched {
-  readonly images: Image[];
-  /** Filters the server did not apply. */
-  readonly rest: readonly string[];
-}
-
-async function fetchImages(client: IncusClient, filters: readonly string[], allProjects: boolean): Promise<Fetched> {
-  const { server, client: rest } = splitFilters(filters, new Set(fieldsOf('Image').map((field) => field.name)));
-  const fetch = async (filter: string): Promise<Image[]> => {
-    const query = { recursion: 1, filter: filter || undefined, 'all-projects': allProjects ? 'true' : undefined };
-    return (await client.get<Image[]>('/1.0/images', { query })).value;
-  };
-  try {
-    return { images: await fetch(serverFilter(server)), rest };
-  } catch (error) {
-    if (server.length === 0) throw error;
-    return { images: await fetch(''), rest: filters }; // a server that cannot filter
-  }
-}
-
-function matches(filter: string, image: Image): boolean {
-  const at = filter.indexOf('=');
-  if (at < 0) return image.fingerprint.includes(filter) || aliasesOf(image).some((alias) => alias.includes(filter));
-  const [key, value] = [filter.slice(0, at), filter.slice(at + 1)];
-  const expression = pattern(value);
-  for (const [property, text] of Object.entries(image.properties ?? {})) {
-    if (abbreviates(key, property) && (expression === undefined ? text === value : expression.test(text))) return true;
-  }
-  const field = (image as unknown as Record<string, unknown>)[key];
-  return field !== undefined && String(field) === value;
+function imageTest(filter: string): (image: Image) => boolean {
+  const [key, value] = keyAndValue(filter) ?? [];
+  if (key === undefined || value === undefined)
+    return (image) => image.fingerprint.includes(filter) || aliasesOf(image).some((alias) => alias.includes(filter));
+  // An image has the architecture x86_64, and the property architecture=amd64.
+  const [matches, matchesProperty] = [filterTest(filter, 'Image', { config: 'properties' }), valueMatcher(value, { ignoreCase: true })];
+  return (image) => matches(image) || (value !== '' && matchesProperty(image.properties, key));
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { InstanceFull } from '@incus/api/instances/instance.js';
 import { instanceColumns } from './list-columns.js';
-import { matches, serverFilter, splitFilters } from './list-filter.js';
+import { instanceTest, needsState, serverFilter } from './list-filter.js';
 
 const instance = {
   name: 'web1',
@@ -93,17 +93,25 @@ describe('filters', () => {
     ['ipv4=10.0.0.0/24', true],
     ['ipv4=10.0.1.0/24', false],
     ['ipv6=fd00::5', true],
+    ['ipv6=fd00:0::5', true],
+    ['user.bl=abc', false],
+    ['name=db,web1', true],
+    ['profiles=p2', true],
+    ['profiles=["default","p2"]', true],
+    ['expanded_devices.eth0.parent=br0', true],
     ['nope=', true],
     ['nope=x', false],
     ['[', false],
   ])('%s', (filter, expected) => {
-    expect(matches([filter], instance, instance.state, false)).toBe(expected);
+    expect(instanceTest([filter])(instance)).toBe(expected);
   });
 
-  test('plain fields are left to the server', () => {
-    const { server, client } = splitFilters(['web', 'status=running', 'user.a=b', 'type=a,b', 'name=x']);
-    expect(server).toEqual(['status=running', 'name=x']);
-    expect(client).toEqual(['web', 'user.a=b', 'type=a,b']);
-    expect(serverFilter(server)).toBe('status eq running and name eq x');
+  test('the server gets only the filters that it cannot misread', () => {
+    const filters = ['web', 'state=running', 'user.a=b', 'type=a,b', 'name=x', 'name=a|b', 'description=two words'];
+    expect(serverFilter(filters)).toBe('status eq running and name eq x');
+  });
+
+  test('a filter by address needs the state', () => {
+    expect(['ipv4=10.0.0.1', 'IPv6=::1', 'ipv4', 'user.ipv4=x'].map(needsState)).toEqual([true, true, false, false]);
   });
 });

@@ -5,15 +5,17 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import type { ClientConfig } from '../../config/client-config.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
+import { requireProject } from '../../cli/known-project.js';
 import { rowsOf } from '../../output/columns.js';
 import { byBytes, quoted } from '../../output/go-text.js';
 import { byColumns } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { printErrorLine } from '../../output/stdio.js';
+import { namesRemote, remoteAndFilters } from '../objects/filters.js';
 import { withImageUpdates } from './image-updates.js';
 import { DEFAULT_COLUMNS, instanceColumns } from './list-columns.js';
 import type { InstanceColumn, ListedInstance } from './list-columns.js';
-import { matches, serverFilter, splitFilters } from './list-filter.js';
+import { instanceTest, needsState, serverFilter } from './list-filter.js';
 import { LIST_HELP } from './list-help.js';
 
 export const list = command({
@@ -38,14 +40,14 @@ incus list -c ns,user.comment:comment
   check: (flags) => checkListFormat(flags.format),
   async run({ cli, args, flags }) {
     if (cli.flags.project !== '' && flags['all-projects']) throw new Error("Can't specify --project with --all-projects");
-    const { remote, filters } = parseArguments(cli.config, args);
-    const { server, client: ours } = splitFilters(filters.map((filter) => filter.replace(/^state=/, 'status=')));
+    const { remote, filters } = remoteAndFilters(cli.config, args);
     // Whether the server is clustered only decides about one column, so the instances are asked for at the same time.
     const guess = instanceColumns(flags, true);
-    const wanted = { allProjects: flags['all-projects'], filter: serverFilter(server), names: ours };
+    const wanted = { allProjects: flags['all-projects'], filters };
     const instancesOf = async (name: string): Promise<ListedInstance[]> => {
       const client = await cli.server(name);
-      const found = (await fetchInstances(client, guess, wanted)).filter((instance) => matches(ours, instance, instance.state, false));
+      const found = (await fetchInstances(client, guess, wanted)).filter(instanceTest(filters));
+      if (found.length === 0 && !wanted.allProjects) await requireProject(client);
       const all = guess.some((column) => column.asksImageServers) ? await withImageUpdates(client, found, flags['all-projects']) : found;
       return all.map((instance) => ({ ...instance, remote: name }));
     };
@@ -76,35 +78,26 @@ async function ofAllRemotes(config: ClientConfig, instancesOf: (remote: string) 
   return (await Promise.all(lists)).flat();
 }
 
-const namesRemote = (first = ''): boolean => first.includes(':') && !first.includes('=');
-
-/** The first argument may name a remote, or start a name; both may be combined as `remote:name`. */
-function parseArguments(config: ClientConfig, args: readonly string[]): { remote: string; filters: string[] } {
-  const [first, ...others] = args;
-  if (first === undefined || !namesRemote(first)) return { remote: config.defaultRemote, filters: [...args] };
-  const { remote, name } = config.parseRemote(first);
-  return { remote, filters: name === '' ? others : [...others, name] };
-}
-
 interface Wanted {
   readonly allProjects: boolean;
-  readonly filter: string;
-  /** Client-side filters, to fetch nothing about instances that will not be shown. */
-  readonly names: readonly string[];
+  readonly filters: readonly string[];
 }
 
-/** Everything in one request where a column needs it; plain instances otherwise. */
+/** Everything in one request where a column or a filter needs it; plain instances otherwise. */
 async function fetchInstances(client: IncusClient, columns: readonly InstanceColumn[], wanted: Wanted): Promise<InstanceFull[]> {
-  const needsMore = columns.some((column) => column.needs !== undefined);
+  const needsMore = columns.some((column) => column.needs !== undefined) || wanted.filters.some(needsState);
   const { value } = await client.get<InstanceFull[] | Instance[]>('/1.0/instances', {
     query: {
       recursion: needsMore ? 2 : 1,
-      filter: wanted.filter === '' ? undefined : wanted.filter,
+      filter: serverFilter(wanted.filters) || undefined,
       'all-projects': wanted.allProjects ? 'true' : undefined,
     },
   });
   if (needsMore) return value as InstanceFull[];
-  return (value as Instance[])
-    .filter((instance) => matches(wanted.names, instance, null, true))
-    .map((instance) => ({ ...instance, backups: null, state: null, snapshots: null as InstanceSnapshot[] | null }));
+  return (value as Instance[]).map((instance) => ({
+    ...instance,
+    backups: null,
+    state: null,
+    snapshots: null as InstanceSnapshot[] | null,
+  }));
 }

@@ -13,6 +13,7 @@ import { Progress } from '../../output/progress.js';
 import { printErrorLine } from '../../output/stdio.js';
 import { attachConsole } from './console.js';
 import { consoleOfNew } from './create.js';
+import { requireProject } from '../../cli/known-project.js';
 
 const USAGE = '[<remote>:]<instance> [[<remote>:]<instance>...]';
 const all = boolFlag('Run against all instances', 'a');
@@ -101,6 +102,7 @@ async function changeAll(verb: Verb, cli: Cli, args: readonly string[], flags: F
   for (const { remote, client } of resources) {
     const state: InstanceStatePut = stateOf(ACTIONS[verb], flags, verb === 'stop' && flags.stateful);
     try {
+      await requireProject(client);
       await runOperation(client, new Progress(cli.quiet), { method: 'PUT', url: '/1.0/instances', body: { state } });
     } catch (error) {
       throw new Error(`${remote}: ${messageOf(error)}`, { cause: error });

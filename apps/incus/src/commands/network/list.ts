@@ -7,6 +7,7 @@ import { yesNo } from '../../output/columns.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { printObjects } from '../objects/listing.js';
 import { summarize } from './allocation-summary.js';
+import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
 
 const DEFAULT_COLUMNS = 'ntm46dus';
 const COLUMNS: Readonly<Record<string, Column<Network>>> = {
@@ -24,9 +25,11 @@ const COLUMNS: Readonly<Record<string, Column<Network>>> = {
 export const list = command({
   name: 'list',
   aliases: ['ls'],
-  usage: '[<remote>:]',
+  usage: '[<remote>:] [<filter>...]',
   short: 'List available networks',
   long: `List available networks
+
+${FILTER_HELP}
 
 Default column layout: ntm46dus
 
@@ -40,7 +43,7 @@ n - Network Interface Name
 s - State
 t - Interface type
 u - Used by (count)`,
-  arity: [0, 1],
+  arity: [0, -1],
   flags: {
     columns: columnsFlag(DEFAULT_COLUMNS),
     format: formatFlag(),
@@ -49,13 +52,14 @@ u - Used by (count)`,
   },
   check: (flags) => checkListFormat(flags.format),
   async run({ cli, args, flags }) {
-    const { client, name } = await cli.resource(args[0] ?? '');
-    if (name !== '') throw new Error("Filtering isn't supported yet");
+    const { remote, filters } = remoteAndFilters(cli.config, args);
+    const client = await cli.server(remote);
     const everywhere = flags['all-projects'];
     if (everywhere) await client.requireExtension('networks_all_projects');
     const query = { recursion: 1, 'all-projects': everywhere ? 'true' : undefined };
     if (flags.target !== '' && !(await client.isClustered())) throw new Error('To use --target, the destination remote must be a cluster');
-    const { value } = await client.useTarget(flags.target).get<Network[]>('/1.0/networks', { query });
+    const { value: all } = await client.useTarget(flags.target).get<Network[]>('/1.0/networks', { query });
+    const value = filtered(all, filters, 'Network');
     const columns = everywhere && flags.columns === DEFAULT_COLUMNS ? `e${DEFAULT_COLUMNS}` : flags.columns;
     printObjects({ format: flags.format, columns, known: COLUMNS, items: value, type: '[]Network' });
   },

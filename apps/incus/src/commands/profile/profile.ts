@@ -15,6 +15,7 @@ import { locate } from '../objects/kind.js';
 import { printObjects } from '../objects/listing.js';
 import { deleteVerb, editVerb, getVerb, renameVerb, setVerb, showVerb, unsetVerb } from '../objects/verbs.js';
 import { add, assign, remove } from './assignment.js';
+import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
 
 const KIND: ObjectKind = {
   noun: 'profile',
@@ -89,9 +90,11 @@ const COLUMNS: Readonly<Record<string, Column<Profile>>> = {
 const list = command({
   name: 'list',
   aliases: ['ls'],
-  usage: '[<remote>:]',
+  usage: '[<remote>:] [<filter>...]',
   short: 'List profiles',
   long: `List profiles
+
+${FILTER_HELP}
 
 Default column layout: ndu
 
@@ -100,7 +103,7 @@ n - Profile Name
 d - Description
 e - Project
 u - Used By`,
-  arity: [0, 1],
+  arity: [0, -1],
   flags: {
     columns: columnsFlag(DEFAULT_COLUMNS),
     format: formatFlag(),
@@ -110,10 +113,12 @@ u - Used By`,
   async run({ cli, args, flags }) {
     const everywhere = flags['all-projects'];
     if (cli.flags.project !== '' && everywhere) throw new Error("Can't specify --project with --all-projects");
-    const { client } = await cli.resource(args[0] ?? '');
+    const { remote, filters } = remoteAndFilters(cli.config, args);
+    const client = await cli.server(remote);
     if (everywhere) await client.requireExtension('profiles_all_projects');
     const query = { recursion: 1, 'all-projects': everywhere ? 'true' : undefined };
-    const { value } = await client.get<Profile[]>('/1.0/profiles', { query });
+    const { value: all } = await client.get<Profile[]>('/1.0/profiles', { query });
+    const value = filtered(all, filters, 'Profile');
     const columns = everywhere && flags.columns === DEFAULT_COLUMNS ? `e${DEFAULT_COLUMNS}` : flags.columns;
     printObjects({ format: flags.format, columns, known: COLUMNS, items: value, type: '[]Profile' });
   },

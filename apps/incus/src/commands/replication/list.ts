@@ -6,6 +6,7 @@ import { ageText, localDate } from '../../output/dates.js';
 import { byColumns } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { binarySize } from '../../output/sizes.js';
+import { requireProject } from '../../cli/known-project.js';
 
 export const EXTENSION = 'x_replication';
 
@@ -67,6 +68,7 @@ Columns (-c):
     await client.requireExtension(EXTENSION);
     const query = { 'all-projects': allProjects ? 'true' : undefined };
     const { value: raw } = await client.get<InstanceReplication[]>('/1.0/x-replication', { query });
+    if (raw.length === 0 && !allProjects) await requireProject(client);
     const columns = parseColumns(COLUMNS, allProjects && !given.has('columns') ? `e${DEFAULT_COLUMNS}` : flags.columns);
     const rows = raw.flatMap((instance) =>
       (instance.copies.length === 0 ? [undefined] : instance.copies).map((copy) => ({ instance, copy })),

@@ -7,13 +7,13 @@ import { quoted } from '../../output/go-text.js';
 import { checkListFormat } from '../../output/render.js';
 import { printLine } from '../../output/stdio.js';
 import { pairsOf, yamlFromStdin } from '../objects/create.js';
+import { FILTER_HELP, filtered } from '../objects/filters.js';
 import { locate } from '../objects/kind.js';
 import { printObjects } from '../objects/listing.js';
 import { deleteVerb, editVerb, getVerb, setVerb, showVerb, unsetVerb } from '../objects/verbs.js';
 import { exportBucket, importBucket } from './bucket-backup.js';
 import { BUCKET } from './bucket-kind.js';
 import { key } from './bucket-key.js';
-import { matchesName, serverFilter } from '../instance/list-filter.js';
 
 const DEFAULT_COLUMNS = 'nd';
 const COLUMNS: Readonly<Record<string, Column<StorageBucket>>> = {
@@ -32,6 +32,8 @@ const list = command({
 
 A filter is <key>=<value>, such as config.user.team=web, or the beginning of a
 name, or a regular expression for it.
+
+${FILTER_HELP}
 
 Default column layout: nd, with L in clusters and e for all projects
 
@@ -52,10 +54,9 @@ Columns (-c):
     if (pool === '') throw new Error('Missing pool name');
     const everywhere = flags['all-projects'];
     await client.requireExtension(everywhere ? 'storage_buckets_all_projects' : 'storage_buckets');
-    const filters = args.slice(1);
-    const query = { recursion: 1, filter: serverFilter(filters) || undefined, 'all-projects': everywhere ? 'true' : undefined };
+    const query = { recursion: 1, 'all-projects': everywhere ? 'true' : undefined };
     const { value } = await client.get<StorageBucket[]>(path`/1.0/storage-pools/${pool}/buckets`, { query });
-    const items = value.filter(({ name }) => filters.every((filter) => filter.includes('=') || matchesName(filter, name)));
+    const items = filtered(value, args.slice(1), 'StorageBucket');
     const columns = flags.columns === DEFAULT_COLUMNS ? defaultColumns(everywhere, await client.isClustered()) : flags.columns;
     printObjects({ format: flags.format, columns, known: COLUMNS, items, type: '[]StorageBucket' });
   },

@@ -10,6 +10,7 @@ import { binarySize } from '../../output/sizes.js';
 import { print } from '../../output/stdio.js';
 import { serverOf } from '../config/subject.js';
 import { printObjects } from '../objects/listing.js';
+import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
 
 const target = textFlag('Cluster member name');
 const USAGE = '[<remote>:]<pool>';
@@ -98,9 +99,11 @@ const COLUMNS: Readonly<Record<string, Column<StoragePool>>> = {
 export const list = command({
   name: 'list',
   aliases: ['ls'],
-  usage: '[<remote>:]',
+  usage: '[<remote>:] [<filter>...]',
   short: 'List available storage pools',
   long: `List available storage pools
+
+${FILTER_HELP}
 
 Default column layout: nDdus
 
@@ -111,12 +114,14 @@ Columns (-c):
   S - Source
   u - used by
   s - state`,
-  arity: [0, 1],
+  arity: [0, -1],
   flags: { columns: columnsFlag(DEFAULT_COLUMNS), format: formatFlag() },
   check: (flags) => checkListFormat(flags.format),
   async run({ cli, args, flags }) {
-    const { client } = await cli.resource(args[0] ?? '');
-    const { value } = await client.get<StoragePool[] | null>('/1.0/storage-pools', { query: { recursion: 1 } });
-    printObjects({ format: flags.format, columns: flags.columns, known: COLUMNS, items: value ?? [], type: '[]StoragePool' });
+    const { remote, filters } = remoteAndFilters(cli.config, args);
+    const client = await cli.server(remote);
+    const { value: all } = await client.get<StoragePool[] | null>('/1.0/storage-pools', { query: { recursion: 1 } });
+    const value = filtered(all, filters, 'StoragePool');
+    printObjects({ format: flags.format, columns: flags.columns, known: COLUMNS, items: value, type: '[]StoragePool' });
   },
 });

@@ -8,7 +8,7 @@ import { parseColumns, rowsOf } from '../../output/columns.js';
 import { byNameAndType } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { binarySize } from '../../output/sizes.js';
-import { matchesName, serverFilter } from '../instance/list-filter.js';
+import { FILTER_HELP, filtered } from '../objects/filters.js';
 import { volumeUrlOf } from './volume-name.js';
 
 interface Row {
@@ -37,6 +37,8 @@ export const list = command({
   short: 'List storage volumes',
   long: `List storage volumes
 
+${FILTER_HELP}
+
 Default column layout: etndcuL
 
 Columns (-c):
@@ -55,11 +57,9 @@ Columns (-c):
     const { client, name: pool } = await cli.resource(args[0]!);
     if (pool === '') throw new Error('Missing pool name');
     const everywhere = flags['all-projects'];
-    const filter = serverFilter(args.slice(1));
-    const query = { recursion: 1, filter: filter || undefined, 'all-projects': everywhere ? 'true' : undefined };
+    const query = { recursion: 1, 'all-projects': everywhere ? 'true' : undefined };
     const { value: all } = await client.get<StorageVolume[]>(path`/1.0/storage-pools/${pool}/volumes`, { query });
-    const names = args.slice(1).filter((word) => !word.includes('='));
-    const value = all.filter((volume) => names.every((word) => matchesName(word, volume.name)));
+    const value = filtered(all, args.slice(1), 'StorageVolume');
     const columns = chooseColumns(flags.columns, everywhere, await client.isClustered());
     const rows: Row[] = [];
     for (const volume of value) rows.push({ volume, state: columns.includes(USAGE) ? await stateOf(client, pool, volume) : undefined });
