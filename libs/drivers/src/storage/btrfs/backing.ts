@@ -12,6 +12,7 @@ import type { PoolSpec } from '../contract/specs.js';
 import { createLoopFile, daemonFolder, hasLoopFile, isOnLoopFile, loopFile, newLoopSize, sourceOf, wipeDisk } from '../block/loop-file.js';
 import { createSubvolume, hasNested, isSubvolume, removeSubvolume } from './subvolumes.js';
 import { argumentsOf } from '../block/file-systems.js';
+import { isDaemonDirectory } from '../layout/pool-source.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -88,15 +89,14 @@ async function findDevice(tag: string): Promise<string | undefined> {
 async function createSubvolumeOf(pool: PoolSpec, undo: Undo): Promise<void> {
   const path = source(pool);
   if (!isAbsolute(path)) throw invalid('Invalid "source" property');
+  if (await isDaemonDirectory(pool, path)) throw invalid(`Only allowed source path under "${daemonFolder(pool)}" is "${pool.path}"`);
   if (isSubvolume(path) && (await isBtrfs(path))) {
     if (await hasNested(path)) throw invalid('Requested btrfs subvolume exists but is not empty');
     return;
   }
   const clean = normalize(path).replace(/(.)\/+$/, '$1');
-  const ours = daemonFolder(pool);
   if (existsSync(path) && clean !== pool.path) await requireBtrfs(path);
-  if (clean === ours || clean.startsWith(`${ours}/`)) {
-    if (clean !== pool.path) throw invalid(`Only allowed source path under "${ours}" is "${pool.path}"`);
+  if (clean === pool.path) {
     await requireBtrfs(dirname(pool.path));
     // The pool's own empty directory gives way to a subvolume.
     await rmdir(clean);

@@ -1,5 +1,5 @@
 import { readdir, rmdir, stat, statfs } from 'node:fs/promises';
-import { dirname, join, normalize } from 'node:path';
+import { join, resolve } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { bindMount, mountPointsBelow, unmountBelow } from '../../host/disks/mount.js';
 import type { PoolResources } from '../contract/pools.js';
@@ -13,6 +13,7 @@ import { removeTree, Trash } from '../trees/tree-removal.js';
 import { DirTrees } from './dir-trees.js';
 import { hasOtherMembers, isShared, ownRootOf } from './shared-directory.js';
 import { SpareClones, type SpareOptions } from './spare-clones.js';
+import { isDaemonDirectory } from '../layout/pool-source.js';
 
 /**
  * A pool is the directory INCUS_DIR/storage-pools/NAME, or a bind mount of its `source` there. It has no quotas and reports no usage,
@@ -109,12 +110,7 @@ async function isSameDirectory(a: string, b: string): Promise<boolean> {
 async function checkSource(pool: PoolSpec): Promise<void> {
   const source = sourceOf(pool);
   if (!(await isDirectory(source))) throw invalid(`Source path '${source}' doesn't exist`);
-  const clean = normalize(source).replace(/(.)\/+$/, '$1');
-  // INCUS_DIR/storage-pools/NAME
-  const daemonFolder = dirname(dirname(pool.path));
-  if ((clean === daemonFolder || clean.startsWith(`${daemonFolder}/`)) && clean !== pool.path) {
-    throw invalid(`Source path '${clean}' is within the Incus directory`);
-  }
+  if (await isDaemonDirectory(pool, source)) throw invalid(`Source path '${resolve(source)}' is within the Incus directory`);
   const names = await readdir(source);
   const isUsedByMembers = isShared(pool.config) && names.includes(MEMBERS);
   if (names.length > 0 && !isUsedByMembers) throw invalid(`Source path '${source}' isn't empty`);
