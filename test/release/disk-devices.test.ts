@@ -64,6 +64,18 @@ test.each([false, true])('an overlay shows the files of the container and forget
   expect(guest('ls /missing; cat /srv/app/sub/file')).toBe('from the image');
 });
 
+test('a user of the host cannot reach a volume in which a container has put a set-user-ID program', () => {
+  incus.ok('storage volume create dir tools initial.mode=0755');
+  incus.ok('config device add c a disk pool=dir source=tools path=/a');
+  incus.ok('start c');
+  guest('cp /bin/busybox /a; chmod 4755 /a/busybox');
+  expect(statSync(join(volume('tools'), 'busybox'))).toMatchObject({ uid: 0, mode: 0o104755 });
+  // The second directory has the volume during a start.
+  for (const path of [volume('tools'), join(incus.daemon.dir, 'devices/c')])
+    expect(() => execFileSync('stat', [`${path}/.`], { uid: 65_534, gid: 65_534, stdio: 'pipe' })).toThrow('Permission denied');
+  expect(readFileSync('/proc/self/mountinfo', 'utf8')).not.toContain(join(incus.daemon.dir, 'devices'));
+});
+
 test('a restricted project may have a tmpfs, unless it blocks disks', () => {
   incus.ok('project create tenant -c restricted=true');
   incus.ok('profile device add default a disk source=tmpfs: path=/a --project tenant');

@@ -228,6 +228,8 @@ export const NEWER_FEATURES = {
   // The tables `nodes_shutdowns` and `lease_exemptions`, which a leader of release 0.2.0 would not read before a failover.
   losslessFailover: 24,
   clusterReboots: 24,
+  // Release 0.2.0 cannot start a container with a volume in a directory that only root may pass.
+  privateVolumes: 24,
   // Release 0.2.0 removes the DHCP options of projects from OVN.
   projectDomains: 24,
   // Release 0.2.0 ignores `image.oci.healthcheck.*`.

@@ -116,7 +116,7 @@ async function hasOurLabel(spec: PoolSpec): Promise<boolean> {
   return spec.driver === 'lvm' && (await tagsOf(groupOf(spec)))?.includes(ownerOf(spec)) === true;
 }
 
-/** Our containers mount their custom volumes themselves, and have to traverse the parent directories. */
+/** Gives the directories the modes of a new pool: containers have to traverse some of them. */
 function openFolders(pool: string): void {
   for (const [folder, mode] of Object.entries(CONTENT_FOLDERS)) if (existsSync(join(pool, folder))) chmodSync(join(pool, folder), mode);
 }

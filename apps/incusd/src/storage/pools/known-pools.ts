@@ -72,6 +72,11 @@ export class KnownPools {
     return { name, driver, config, path, member: `${this.thisMember.id}`, deviceNodes: this.deviceNodes, storedVolume, sharing };
   }
 
+  /** Whether every member can mount volumes from a directory that only root may pass. */
+  get hasPrivateVolumes(): boolean {
+    return this.peers.gate.has('privateVolumes');
+  }
+
   /** This member's key in the database. */
   memberId(view: View): number {
     return memberId(view, this.memberName());

@@ -6,6 +6,7 @@ import type { View } from '@incus/db/store/store.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host/disks/idmapped-mounts.js';
 import type { PoolAnswer } from '@incus/drivers/storage/contract/pools.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
+import { closeCustomVolumes } from '@incus/drivers/storage/layout/volume-layout.js';
 import { holdsVolumes, needsSurrender, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
@@ -26,6 +27,8 @@ const isRemote = ({ driver }: StoragePoolRecord): boolean => STORAGE_DRIVERS.get
 export class PoolMounts {
   /** Why pools cannot be used here, by name. */
   private readonly unavailable = new Map<string, string>();
+  /** The pools whose custom volumes were closed to the host's users since they were mounted. */
+  private readonly closed = new Set<string>();
   private onMounted = (_pool: string): void => undefined;
   private readonly retries = new Loop(
     () => this.mountMissing(),
@@ -101,6 +104,17 @@ export class PoolMounts {
     if (pool === undefined) return;
     this.warnings.resolve({ kind: 'storagePoolUnavailable', entity: { type: 'storagePool', id: pool.id } });
     if (!this.settings.fake && holdsVolumes(pool)) void this.tryIdmappedMounts(pool);
+    this.closed.delete(name);
+    this.closeVolumes(pool);
+  }
+
+  /** At the mount, or at the first use after an upgrade is finalized. */
+  private closeVolumes(pool: StoragePoolRecord): void {
+    if (this.settings.fake || this.closed.has(pool.name) || !holdsVolumes(pool) || !this.known.hasPrivateVolumes) return;
+    this.closed.add(pool.name);
+    closeCustomVolumes(this.specOf(pool)).catch((err: unknown) =>
+      this.log.error({ err, pool: pool.name }, "could not close the custom volumes to the host's users"),
+    );
   }
 
   /** Privileged containers and custom volumes work without them, so that the pool stays usable. */
@@ -136,6 +150,7 @@ export class PoolMounts {
         reason: this.unavailable.get(name) ?? pool.status,
       });
     }
+    this.closeVolumes(pool);
     return { driver, spec: this.specOf(pool) };
   }
 

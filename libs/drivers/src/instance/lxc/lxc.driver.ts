@@ -154,6 +154,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       // Before LXC creates the interfaces: the container has its network even if the daemon dies during the start.
       for (const nic of spec.nics) await bindPort(nic);
       const mounts = await withReachableSources(spec, this.paths.devicesDir);
+      await this.sources.protect({ ...spec, mounts });
       for (const mount of mounts) await this.sources.make(mount);
       const [{ application }, own] = [spec.init, applicationFilesOf(this.paths, spec.key)];
       const staged = { ...spec, mounts };
@@ -313,6 +314,7 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       const mounts = await this.sources.withPresent(after.key, before.mounts);
       undo.add('restore access to devices', () => allowDevices(this.paths, container, after, { ...before, mounts }));
       await allowDevices(this.paths, container, { ...before, mounts }, after);
+      await this.sources.protect(after);
       await devices.changeMounts(mountChanges(mounts, after.mounts), undo);
       const delegate = ({ datasets }: ContainerSpec): Promise<void> =>
         delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);

@@ -8,6 +8,8 @@ import { unmountBelow } from '../../host/disks/mount.js';
 import { run, runOk } from '../../host/programs/process.js';
 import { mountCephfs } from '../../storage/cephfs/kernel-mount.js';
 import { nodeMountOf, withShadows } from '../spec/device-node.js';
+import { rootOf } from '../spec/id-range.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { DeviceNode, Subdirectory } from '../spec/made-source.js';
 import { mountTmpfs } from './tmpfs-mounts.js';
@@ -19,6 +21,15 @@ export class MadeSources {
     private readonly devicesDir: string,
     private readonly sidecarPath: string,
   ) {}
+
+  /** Call before {@link make}: a staged directory may be private, so only the container's root may pass to it. */
+  async protect({ key, idmap, mounts }: Pick<ContainerSpec, 'key' | 'idmap' | 'mounts'>): Promise<void> {
+    if (!mounts.some(({ made }) => made?.kind === 'part')) return;
+    const [directory, { uid, gid }] = [join(this.devicesDir, key), rootOf(idmap)];
+    await mkdir(directory, { recursive: true, mode: 0o711 });
+    await chown(directory, uid, gid);
+    await chmod(directory, 0o700);
+  }
 
   /** Before the mount. */
   async make(mount: MountSpec): Promise<void> {

@@ -18,10 +18,9 @@ export const FOLDERS: Readonly<Record<VolumeType, string>> = {
 };
 
 /**
- * Directories whose content makes a pool one that is in use, and their modes. LXC mounts what a container uses from inside the
- * container's user namespace, so the container's root must be able to pass through `containers` and `custom`. Nobody
- * else should through the second (custom volumes may hold set-user-id files, owned by root on an idmapped mount):
- * once mounts are prepared outside the namespace it becomes 0700.
+ * Directories whose content makes a pool one that is in use, and their modes. LXC mounts a root file system from inside the
+ * container's user namespace, so the container's root must be able to pass through `containers`. Release 0.2.0 needs the same of
+ * `custom`, until {@link closeCustomVolumes}.
  */
 export const CONTENT_FOLDERS: Readonly<Record<string, number>> = {
   buckets: 0o711,
@@ -133,6 +132,9 @@ export function makeFolders(pool: PoolSpec, ownRoot = pool.path): void {
   for (const [folder, mode] of Object.entries(CONTENT_FOLDERS)) makeFolder(join(pool.path, folder), mode);
   for (const [folder, mode] of Object.entries(OWN_FOLDERS)) makeFolder(join(ownRoot, folder), mode);
 }
+
+/** Keeps the host's users away from the custom volumes of a pool. A guest can put a program there that is set-user-ID root on the host. */
+export const closeCustomVolumes = (pool: PoolSpec): Promise<void> => chmod(join(pool.path, FOLDERS.custom), 0o700);
 
 /** Restricts a new instance volume to root and the instance. A custom volume gets its `initial.*` owner and mode. */
 export function closeVolume(path: string, volume: VolumeSpec): void {
