@@ -16,6 +16,7 @@ import {
   Tuple,
   typeOf,
   type Value,
+  ValueSet,
 } from './values.js';
 
 const RANGE_MAX = 1_000_000;
@@ -84,6 +85,7 @@ const SIMPLE: Readonly<Record<string, Simple>> = {
   },
   repr: ([value = null]) => quoted(value),
   reversed: ([items]) => new List(itemsOf(items).toReversed()),
+  set: ([items]) => new ValueSet(items === undefined ? [] : itemsOf(items)),
   str: ([value = null]) => textOf(value),
   tuple: ([items]) => new Tuple(items === undefined ? [] : itemsOf(items)),
   type: ([value = null]) => typeOf(value),

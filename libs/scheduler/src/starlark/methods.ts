@@ -1,5 +1,6 @@
 import { ScriptError } from './script-error.js';
-import { Callable, Dict, isEqual, itemsOf, List, textOf, Tuple, typeOf, type Value } from './values.js';
+import { SET_METHODS } from './sets.js';
+import { Callable, Dict, isEqual, itemsOf, List, textOf, Tuple, typeOf, type Value, ValueSet } from './values.js';
 
 type Method<T> = (self: T, args: readonly Value[], named: ReadonlyMap<string, Value>) => Value;
 
@@ -103,6 +104,7 @@ const DICTS: Readonly<Record<string, Method<Dict>>> = {
 export function methodOf(self: Value, name: string): Callable | undefined {
   if (typeof self === 'string') return bound(STRINGS, self, name);
   if (self instanceof List) return bound(LISTS, self, name);
+  if (self instanceof ValueSet) return bound(SET_METHODS, self, name);
   return self instanceof Dict ? bound(DICTS, self, name) : undefined;
 }
 

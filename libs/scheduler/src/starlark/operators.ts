@@ -1,11 +1,29 @@
 import { ScriptError } from './script-error.js';
-import { Bytes, compare, Dict, Fields, isEqual, isNumber, isTrue, List, quoted, textOf, Tuple, typeOf, type Value } from './values.js';
+import { SET_OPERATORS } from './sets.js';
+import {
+  Bytes,
+  compare,
+  Dict,
+  Fields,
+  isEqual,
+  isNumber,
+  isTrue,
+  List,
+  quoted,
+  textOf,
+  Tuple,
+  typeOf,
+  type Value,
+  ValueSet,
+} from './values.js';
 
 /** Largest string, list or shift that a scriptlet may make. */
 const SIZE_MAX = 1_000_000;
 
 /** All but `and` and `or`, which may leave their right side alone. @throws ScriptError */
 export function binary(operator: string, a: Value, b: Value): Value {
+  const ofSets = SET_OPERATORS[operator];
+  if (ofSets !== undefined && a instanceof ValueSet && b instanceof ValueSet) return ofSets(a, b);
   switch (operator) {
     case '==':
       return isEqual(a, b);
@@ -113,6 +131,7 @@ function limited<T extends string | Value[]>(made: T): T {
 }
 
 function contains(container: Value, value: Value): boolean {
+  if (container instanceof ValueSet) return container.has(value);
   if (container instanceof Dict) return container.get(value) !== undefined;
   if (container instanceof List || container instanceof Tuple) return container.items.some((item) => isEqual(item, value));
   if (typeof container === 'string' && typeof value === 'string') return container.includes(value);

@@ -134,3 +134,12 @@ describe('fails while it runs', () => {
     expect(failure(() => run(body))).toBe(message);
   });
 });
+
+test.each([
+  ['return set([2, 1, 2]), len(set()), 1 in set([1]), bool(set())', '(set([2, 1]), 0, True, False)'],
+  ['a, b = set([1, 2]), set([2, 3])\nreturn [sorted(s) for s in (a | b, a & b, a - b, a ^ b)]', '[[1, 2, 3], [2], [1], [1, 3]]'],
+  ['return set([1]) < set([1, 2]), set([1, 2]) == set([2, 1]), set([1]).issuperset([1, 2])', '(True, True, False)'],
+  ['s = set(["a"])\ns.add("b")\ns.update(["c"], ["d"])\ns.discard("x")\ns.remove("c")\nreturn s.pop(), s', '("a", set(["b", "d"]))'],
+])('sets: %s', (body, expected) => {
+  expect(run(body)).toBe(expected);
+});

@@ -11,7 +11,7 @@ export interface HostCall {
 export type Evaluation<T> = Generator<HostCall, T, Value>;
 
 /** Whole numbers are `bigint`, others `number`. */
-export type Value = null | boolean | bigint | number | string | Bytes | List | Tuple | Dict | Fields | Callable;
+export type Value = null | boolean | bigint | number | string | Bytes | List | Tuple | Dict | ValueSet | Fields | Callable;
 
 export class Bytes {
   /** @param latin1 One character for each byte. */
@@ -66,6 +66,34 @@ export class Dict {
   }
 }
 
+/** In the order of insertion. */
+export class ValueSet {
+  private readonly entries = new Map<string, Value>();
+
+  constructor(items: readonly Value[]) {
+    this.add(items);
+  }
+
+  has(item: Value): boolean {
+    return this.entries.has(hashOf(item));
+  }
+  add(items: readonly Value[]): void {
+    for (const item of items) this.entries.set(hashOf(item), item);
+  }
+  delete(item: Value): void {
+    this.entries.delete(hashOf(item));
+  }
+  clear(): void {
+    this.entries.clear();
+  }
+  get items(): Value[] {
+    return [...this.entries.values()];
+  }
+  get size(): number {
+    return this.entries.size;
+  }
+}
+
 /** An object of the API: its fields are attributes. */
 export class Fields {
   constructor(readonly fields: ReadonlyMap<string, Value>) {}
@@ -86,6 +114,7 @@ export function typeOf(value: Value): string {
   if (value instanceof List) return 'list';
   if (value instanceof Tuple) return 'tuple';
   if (value instanceof Dict) return 'dict';
+  if (value instanceof ValueSet) return 'set';
   if (value instanceof Fields) return 'object';
   if (value instanceof Callable) return value.parameters === undefined ? 'builtin_function_or_method' : 'function';
   return { boolean: 'bool', bigint: 'int', number: 'float', string: 'string' }[typeof value as 'boolean' | 'bigint' | 'number' | 'string'];
@@ -93,7 +122,7 @@ export function typeOf(value: Value): string {
 
 export function isTrue(value: Value): boolean {
   if (value instanceof List || value instanceof Tuple) return value.items.length > 0;
-  if (value instanceof Dict) return value.size > 0;
+  if (value instanceof Dict || value instanceof ValueSet) return value.size > 0;
   return Boolean(value instanceof Bytes ? value.latin1 : value);
 }
 
@@ -106,6 +135,7 @@ export function quoted(value: Value): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (value instanceof Bytes) return `b"${value.latin1.replace(/[^ -~]|["\\]/g, escapedByte)}"`;
   if (value instanceof List) return `[${value.items.map(quoted).join(', ')}]`;
+  if (value instanceof ValueSet) return `set([${value.items.map(quoted).join(', ')}])`;
   if (value instanceof Tuple) return `(${value.items.map(quoted).join(', ')}${value.items.length === 1 ? ',' : ''})`;
   if (value instanceof Dict)
     return `{${value
@@ -123,7 +153,8 @@ export const textOf = (value: Value): string => (typeof value === 'string' ? val
 /** @throws ScriptError for what cannot be a key. */
 function hashOf(value: Value): string {
   if (value instanceof Tuple) return `(${value.items.map(hashOf).join()})`;
-  if (value instanceof List || value instanceof Dict || value instanceof Fields) throw new ScriptError(`unhashable type: ${typeOf(value)}`);
+  if (value instanceof List || value instanceof Dict || value instanceof ValueSet || value instanceof Fields)
+    throw new ScriptError(`unhashable type: ${typeOf(value)}`);
   // 1 and 1.0 are one key.
   return typeof value === 'number' && Number.isInteger(value) ? `${value}` : quoted(value);
 }
@@ -133,6 +164,7 @@ export function isEqual(a: Value, b: Value): boolean {
   if (a instanceof Bytes && b instanceof Bytes) return a.latin1 === b.latin1;
   if (a instanceof List && b instanceof List) return areEqual(a.items, b.items);
   if (a instanceof Tuple && b instanceof Tuple) return areEqual(a.items, b.items);
+  if (a instanceof ValueSet && b instanceof ValueSet) return a.size === b.size && a.items.every((item) => b.has(item));
   if (a instanceof Dict && b instanceof Dict)
     return a.size === b.size && a.pairs().every(([key, value]) => isEqual(value, b.get(key) ?? null) && b.get(key) !== undefined);
   return a === b;
@@ -160,7 +192,7 @@ export function compare(a: Value, b: Value): number {
 
 /** What a loop goes over. @throws ScriptError */
 export function itemsOf(value: Value | undefined): readonly Value[] {
-  if (value instanceof List || value instanceof Tuple) return [...value.items];
+  if (value instanceof List || value instanceof Tuple || value instanceof ValueSet) return [...value.items];
   if (value instanceof Dict) return value.pairs().map(([key]) => key);
   throw new ScriptError(`${typeOf(value ?? null)} value is not iterable`);
 }
@@ -180,7 +212,7 @@ export function fromData(data: unknown, isMap: (path: readonly string[]) => bool
 export function toData(value: Value): unknown {
   if (typeof value === 'bigint') return Number(value);
   if (value instanceof Bytes) return Array.from(value.latin1, (byte) => byte.charCodeAt(0));
-  if (value instanceof List || value instanceof Tuple) return value.items.map(toData);
+  if (value instanceof List || value instanceof Tuple || value instanceof ValueSet) return value.items.map(toData);
   if (value instanceof Dict) return Object.fromEntries(value.pairs().map(([key, one]) => [textOf(key), toData(one)]));
   if (value instanceof Fields) return Object.fromEntries([...value.fields].map(([key, one]) => [key, toData(one)]));
   if (value instanceof Callable) throw new ScriptError(`${typeOf(value)} is no data`);
