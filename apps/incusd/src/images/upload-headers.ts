@@ -30,11 +30,17 @@ export function uploadHeaders(request: Pick<IncomingMessage, 'headersDistinct'>)
     public: isTrue(one('x-incus-public')),
     filename: one('x-incus-filename'),
     properties,
-    profiles: profiles === '' ? undefined : new URLSearchParams(profiles).getAll('profile'),
-    aliases: new URLSearchParams(one('x-incus-aliases')).getAll('alias'),
+    profiles: profiles === '' ? undefined : namesIn(profiles, 'profile'),
+    aliases: namesIn(one('x-incus-aliases'), 'alias'),
     fingerprint: one('x-incus-fingerprint'),
     secret: one('x-incus-secret'),
   };
+}
+
+/** A header is a query such as `alias=a&alias=b`, or one plain name. */
+function namesIn(header: string, key: string): string[] {
+  const query = new URLSearchParams(header);
+  return header === '' || query.has(key) ? query.getAll(key) : [header];
 }
 
 /** Node reads header bytes as Latin-1; clients send UTF-8. */

@@ -25,7 +25,11 @@ export interface ListedImage extends StreamImage {
 /** @throws Error for invalid lists, and for a name that has no image */
 export function listedImage({ lists, name, type, architecture }: ImageQuestion): ListedImage {
   const catalog = catalogOf(lists, HOST);
-  const found = catalog.find(catalog.findAlias(name, type, architecture)?.target ?? name);
+  const alias = catalog.findAlias(name, type, architecture);
+  const otherType = type === 'container' ? 'virtual-machine' : 'container';
+  if (alias === undefined && catalog.findAlias(name, otherType, architecture) !== undefined)
+    throw new Error(`The requested image couldn't be found for instance type "${type}", but there is one for "${otherType}"`);
+  const found = catalog.find(alias?.target ?? name);
   const ofAlias = catalog.architecturesOf(name, type);
   return { ...found, architectures: ofAlias.length > 0 ? ofAlias : [found.image.architecture] };
 }

@@ -279,6 +279,14 @@ describe('from a simplestreams server', () => {
     const [combined] = Object.values(tree.offer({ '20240301': { metadata: gzipSync(unified('combined')) } }));
     expect((await fromTree('busy/amd64')).metadata?.['fingerprint']).toBe(combined);
     expect((await fromTree('nothing')).err).toContain("The requested image couldn't be found");
+    const asVm = {
+      server: tree.url,
+      protocol: 'simplestreams',
+      certificate: tree.certificate,
+      alias: 'busy/1.0',
+      image_type: 'virtual-machine',
+    };
+    expect((await post(asVm)).err).toContain('but there is one for "container"');
   });
 
   test('what is not what the index says is thrown away', async () => {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
-import { lstat, mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
+import { lstat, mkdtemp, rm, utimes, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { quote } from '@incus/api/values/go-text.js';
@@ -38,6 +38,8 @@ export interface PackedImage {
   readonly sizeBytes: number;
 }
 
+/** A disk with less room counts as full. */
+const FULL_BYTES = 1024 * 1024;
 const SAID_BYTES_MAX = 2000;
 /** Exit status of a program that we ended because a different program failed: 128 + SIGKILL. */
 const KILLED = 137;
@@ -263,7 +265,13 @@ async function through<T>(tar: Stage, compression: Compression, request: Omit<Pa
       return await packed;
     }
     packer.program.stdout.resume();
-    await finish([feeding], stages, stop);
+    await finish([feeding], stages, stop).catch(async (error: unknown) => {
+      // tar2sqfs reports a full disk as "I/O error".
+      const { bavail, bsize } = await statfs(request.target);
+      throw bavail * bsize < FULL_BYTES
+        ? new Fault('internal', 'Failed to pack the image: no space left on device', {}, { cause: error })
+        : error;
+    });
     return await sink.found(request.target);
   } finally {
     request.signal?.removeEventListener('abort', stop);
