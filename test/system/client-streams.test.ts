@@ -176,3 +176,20 @@ test('query sends a file with headers, and file delete --force removes its tree'
   expect(shown).toBe('content\nmore\n');
   expect(shell('incus storage volume file pull default v1/tree/file -').status).toBe(1);
 });
+
+test('admin init --preseed reads the file that it is given', () => {
+  ok(`echo 'config: {user.from: file}' >preseed.yaml; incus admin init --preseed preseed.yaml`);
+  expect(ok('incus config get user.from')).toBe('file\n');
+});
+
+test('a renamed remote keeps its login', () => {
+  ok(`incus remote add old "$INCUS_DIR/unix.socket"
+    mkdir -p "$INCUS_CONF/oidctokens"; echo {} >"$INCUS_CONF/oidctokens/old.json"
+    incus remote rename old new`);
+  expect(ok('ls "$INCUS_CONF/oidctokens"; incus remote remove new')).toBe('new.json\n');
+});
+
+test('a file that cannot be read or written is named', () => {
+  expect(shell('incus storage volume file pull default v1/absent -').stderr).toBe('Error: Failed to read "/absent": file does not exist\n');
+  expect(shell('echo >f; incus storage volume file push f default v1/no/f').stderr).toContain('Failed to write "/no/f"');
+});

@@ -13,7 +13,7 @@ export const LIST_FORMATS: readonly string[] = ['csv', 'json', 'table', 'yaml', 
 export function checkListFormat(value: string): void {
   const [format = '', ...rest] = value.split(',');
   for (const modifier of rest) {
-    if (!['noheader', 'header', ''].includes(modifier))
+    if (!['noheader', 'header', 'raw', ''].includes(modifier))
       throw new Error(`Invalid modifier ${quoted(modifier)} on flag "--format" (${quoted(value)})`);
   }
   if (!LIST_FORMATS.includes(format)) throw new Error(`Invalid value ${quoted(format)} for flag "--format"`);

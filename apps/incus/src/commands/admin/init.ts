@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import type { InitClusterPreseed, InitPreseed } from '@incus/api/server/init.js';
 import type { Server } from '@incus/api/server/server.js';
 import { messageOf } from '@incus/base/fault.js';
@@ -8,6 +9,7 @@ import { AS_WITNESS } from '@incus/api/cluster/witness.js';
 import { command } from '../../cli/command.js';
 import { readStdin } from '../../input/key-values.js';
 import { readYaml } from '../../input/yaml-reader.js';
+import { onFiles } from '../../output/system-error.js';
 import { requireEtcdChoice } from '../cluster/etcd.js';
 import { joinCluster } from '../cluster/join-steps.js';
 import { redeemJoinToken } from './cluster-join.js';
@@ -21,6 +23,7 @@ import { applyPreseed } from './preseed-apply.js';
 
 export const init = command({
   name: 'init',
+  usage: '[<preseed file>]',
   short: 'Configure the daemon',
   example: `init --minimal
 
@@ -28,13 +31,13 @@ init --auto [--network-address=IP] [--network-port=8443] [--storage-backend=dir]
             [--storage-create-device=DEVICE] [--storage-create-loop=SIZE]
             [--storage-pool=POOL]
 
-init --preseed
+init --preseed [FILE]
 
 init --witness
 
 init --dump`,
   flags: INIT_FLAGS,
-  async run({ flags }) {
+  async run({ args, flags }) {
     checkCombination(flags);
     const client = localDaemon();
     const server = await client.server().catch((error: unknown) => {
@@ -42,7 +45,7 @@ init --dump`,
     });
     if (flags.dump) return printDump(client, server);
     if (flags.witness) await client.requireExtension('x_witness');
-    const preseed = await preseedFor(client, server, flags);
+    const preseed = await (flags.preseed ? readPreseed(args[0]) : preseedFor(client, server, flags));
     if (preseed.cluster?.x_etcd) await requireEtcdChoice(client);
     if (preseed.cluster !== null) await completeCluster(preseed, preseed.cluster);
     const { cluster } = preseed;
@@ -71,13 +74,12 @@ function checkCombination(flags: InitFlags): void {
 }
 
 function preseedFor(client: IncusClient, server: Server, flags: InitFlags): Promise<InitPreseed> {
-  if (flags.preseed) return readPreseed();
   if (flags.auto || flags.minimal) return preseedOfFlags(client, server, flags);
   return flags.witness ? askWitnessPreseed(server) : askPreseed(client, server);
 }
 
-async function readPreseed(): Promise<InitPreseed> {
-  const text = readStdin();
+async function readPreseed(file = '-'): Promise<InitPreseed> {
+  const text = file === '-' ? readStdin() : await onFiles(() => readFile(file, 'utf8'));
   try {
     return await readYaml<InitPreseed>(text, 'InitPreseed');
   } catch (error) {

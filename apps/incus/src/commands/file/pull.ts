@@ -2,10 +2,11 @@ import { mkdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path';
 import { posix } from 'node:path';
 import { isDirectory } from '@incus/client/sftp-packets.js';
+import { SftpError } from '@incus/client/sftp-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { boolFlag } from '../../cli/flags.js';
-import { byBytes } from '../../output/go-text.js';
+import { byBytes, quoted } from '../../output/go-text.js';
 import { onFiles } from '../../output/system-error.js';
 import { pullLikeCp } from './cp-pull.js';
 import { CP_FLAGS, CP_HELP, type CpFlags, cpRules } from './cp-rules.js';
@@ -69,7 +70,11 @@ export async function pullFiles(cli: Cli, sources: readonly FilePlace[], argumen
   try {
     for (const source of sources) {
       const from = { cli, sftp: await files.connect(source), links };
-      await (rules === undefined ? pullOne(from, source.path, target, options.recursive) : pullLikeCp(from, source.path, target, rules));
+      const pulling =
+        rules === undefined ? pullOne(from, source.path, target, options.recursive) : pullLikeCp(from, source.path, target, rules);
+      await pulling.catch((error: unknown) => {
+        throw error instanceof SftpError ? new Error(`Failed to read ${quoted(source.path)}: ${error.message}`, { cause: error }) : error;
+      });
     }
   } finally {
     await files.close();

@@ -1,7 +1,8 @@
 import { createReadStream, type Stats } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import type { SftpClient } from '@incus/client/sftp-client.js';
+import { type SftpClient, SftpError } from '@incus/client/sftp-client.js';
 import type { Cli } from '../../cli/cli.js';
+import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
 import { onFiles } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
@@ -29,6 +30,7 @@ export async function send(cli: Cli, sftp: SftpClient, { name, handle, stats }: 
   try {
     await onFiles(() => writeFile(sftp, target, content(), owner));
   } catch (error) {
+    if (error instanceof SftpError) throw new Error(`Failed to write ${quoted(target)}: ${error.message}`, { cause: error });
     // A directory can be opened, but not read.
     if ((error as NodeJS.ErrnoException).code === 'EISDIR') throw new Error(`read ${name}: is a directory`, { cause: error });
     throw error;

@@ -27,6 +27,13 @@ const COLUMNS: Readonly<Record<string, Column<Image>>> = {
   u: { name: 'UPLOAD DATE', show: (it) => localDate(it.uploaded_at) },
 };
 
+export const imageColumns = (text: string): Column<Image>[] =>
+  text.split(',').flatMap((entry) => {
+    const key = /^properties:(.+)/.exec(entry)?.[1];
+    if (key === undefined) return parseColumns(COLUMNS, entry || text);
+    return { name: key.toUpperCase(), show: ({ properties }) => (Object.hasOwn(properties ?? {}, key) ? (properties[key] ?? '') : '') };
+  });
+
 const aliasesOf = (image: Image): string[] => (image.aliases ?? []).map((alias) => alias.name);
 
 function shortestAlias(image: Image): string {
@@ -58,7 +65,9 @@ Columns (-c):
     a - Architecture
     s - Size
     u - Upload date
-    t - Type`,
+    t - Type
+
+After a comma, properties:<key> shows an image property, as in -c l,properties:os.`,
   arity: [0, -1],
   flags: {
     columns: columnsFlag(DEFAULT_COLUMNS),
@@ -70,7 +79,7 @@ Columns (-c):
     const { remote, filters } = remoteAndFilters(cli.config, args);
     const client = await cli.imageServer(remote);
     const wanted = flags['all-projects'] && flags.columns === DEFAULT_COLUMNS ? `e${DEFAULT_COLUMNS}` : flags.columns;
-    const columns = parseColumns(COLUMNS, wanted);
+    const columns = imageColumns(wanted);
     const query = { recursion: 1, 'all-projects': flags['all-projects'] ? 'true' : undefined };
     const { value: images } = await client.get<Image[]>('/1.0/images', { query });
     const tests = filters.map(imageTest);

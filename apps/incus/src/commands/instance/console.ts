@@ -41,6 +41,8 @@ export interface ConsoleOptions {
   readonly type: string;
   readonly showLog?: boolean;
   readonly force?: boolean;
+  /** Prints first what the instance wrote before the console was attached. */
+  readonly withLog?: boolean;
 }
 
 /** Shows the console, or its log, until either side ends it. */
@@ -48,7 +50,7 @@ export async function attachConsole(cli: Cli, client: IncusClient, name: string,
   if (options.showLog) return printLog(client, name, options.type);
   switch (options.type) {
     case 'console':
-      return textConsole(client, name, options.force ?? false);
+      return textConsole(client, name, options);
     case 'vga': {
       const { graphicalConsole } = await import('./console-vga.js');
       return graphicalConsole(cli, client, name, options.force ?? false);
@@ -58,19 +60,24 @@ export async function attachConsole(cli: Cli, client: IncusClient, name: string,
   }
 }
 
+const readLog = async (client: IncusClient, name: string): Promise<Uint8Array> =>
+  readBody(await client.stream('GET', path`/1.0/instances/${name}/console`));
+
 async function printLog(client: IncusClient, name: string, type: string): Promise<void> {
   if (type !== 'console') throw new Error("The --show-log flag is only supported for by 'console' output type");
-  printRaw(await readBody(await client.stream('GET', path`/1.0/instances/${name}/console`)));
+  printRaw(await readLog(client, name));
   print('\n');
 }
 
-async function textConsole(client: IncusClient, name: string, force: boolean): Promise<void> {
+async function textConsole(client: IncusClient, name: string, { force = false, withLog }: ConsoleOptions): Promise<void> {
   const restore = makeRaw();
   try {
     const size = terminalSize(0) ?? { width: 0, height: 0 };
     exitOnClosedOutput();
     const session = await openConsole(client, name, { ...size, type: 'console', force });
     onTerminalResize(size, ({ width, height }) => session.control.resize(width, height));
+    // The console is still of use without its log.
+    if (withLog === true) printRaw(await readLog(client, name).catch(() => ''));
     await session.attach(process.stdin.pipe(untilEscape(session)), process.stdout);
     printRaw('To detach from the console, press: <ctrl>+a q\n\r');
     await session.wait();

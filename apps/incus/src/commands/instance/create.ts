@@ -66,7 +66,7 @@ incus launch images:debian/12 v2 --vm -d root,size=50GiB -d root,io.bus=nvme
 /** Something that ended at once has a log worth seeing instead of a console. */
 export async function consoleOfNew(cli: Cli, client: IncusClient, name: string, type: string): Promise<void> {
   try {
-    await attachConsole(cli, client, name, { type });
+    await attachConsole(cli, client, name, { type, withLog: true });
   } catch (error) {
     const { value: state } = await client.get<InstanceState>(path`/1.0/instances/${name}/state`);
     if (state.status_code !== StatusCode.Stopped) throw error;

@@ -53,9 +53,9 @@ function rootDisk(instance: InstanceFull): [name: string, device: Record<string,
   );
 }
 
-function diskUsage(instance: InstanceFull): string {
+function diskUsage(instance: InstanceFull, size: (bytes: number) => string): string {
   const usage = instance.state?.disk?.[rootDisk(instance)?.[0] ?? '']?.usage ?? 0;
-  return usage > 0 ? binarySize(usage) : '';
+  return usage > 0 ? size(usage) : '';
 }
 
 const positive = (instance: InstanceFull, value: number | undefined, show: (value: number) => string): string =>
@@ -74,14 +74,12 @@ const COLUMNS: Readonly<Record<string, InstanceColumn>> = {
   },
   c: { name: 'CREATED AT', show: (it) => localDateOrEmpty(it.created_at) },
   d: { name: 'DESCRIPTION', show: (it) => it.description },
-  D: { name: 'DISK USAGE', needs: 'state', show: diskUsage },
   e: { name: 'PROJECT', show: (it) => it.project },
   f: { name: 'BASE IMAGE', show: (it) => (it.config['volatile.base_image'] ?? '').slice(0, 12) },
   F: { name: 'BASE IMAGE', show: (it) => it.config['volatile.base_image'] ?? '' },
   h: { name: 'HEALTH', needs: 'state', show: (it) => it.state?.x_health?.status.toUpperCase() ?? '' },
   I: { name: 'IMAGE UPDATE', asksImageServers: true, show: ({ x_image_update: it }) => (it?.source ? it.status.toUpperCase() : '') },
   l: { name: 'LAST USED AT', show: (it) => localDateOrEmpty(it.last_used_at) },
-  m: { name: 'MEMORY USAGE', needs: 'state', show: (it) => positive(it, it.state?.memory.usage, binarySize) },
   M: { name: 'MEMORY USAGE%', needs: 'state', show: memoryShare },
   n: { name: 'NAME', show: (it) => it.name },
   N: { name: 'PROCESSES', needs: 'state', show: (it) => whenActive(it, it.state?.processes) },
@@ -96,7 +94,14 @@ const COLUMNS: Readonly<Record<string, InstanceColumn>> = {
 };
 const LOCATION: InstanceColumn = { name: 'LOCATION', show: (it) => it.location };
 
+const sizeColumns = (size: (bytes: number) => string): Readonly<Record<string, InstanceColumn>> => ({
+  D: { name: 'DISK USAGE', needs: 'state', show: (it) => diskUsage(it, size) },
+  m: { name: 'MEMORY USAGE', needs: 'state', show: (it) => positive(it, it.state?.memory.usage, size) },
+});
+
 export interface ColumnFlags {
+  /** With the modifier `raw`, sizes are in bytes. */
+  readonly format?: string;
   readonly columns: string;
   readonly fast: boolean;
   readonly 'all-projects': boolean;
@@ -117,7 +122,8 @@ function letters(flags: ColumnFlags, clustered: boolean): string {
 
 export function instanceColumns(flags: ColumnFlags, clustered: boolean): InstanceColumn[] {
   const text = (flags['all-remotes'] && flags.columns === DEFAULT_COLUMNS ? 'R' : '') + letters(flags, clustered);
-  const known = clustered ? { ...COLUMNS, L: LOCATION } : COLUMNS;
+  const sizes = sizeColumns(flags.format?.split(',').includes('raw') === true ? String : binarySize);
+  const known: typeof COLUMNS = { ...COLUMNS, ...sizes, ...(clustered ? { L: LOCATION } : {}) };
   return text.split(',').flatMap((entry) => {
     if (entry === '') throw new Error(`Empty column entry (redundant, leading or trailing command) in '${text}'`);
     if (entry.includes('.')) return [customColumn(entry)];

@@ -42,5 +42,7 @@ The -c option takes letters and, separated by commas, custom columns. Letters:
   u - CPU usage (in seconds)
   U - Started date
 
+With "--format csv,raw", the columns D and m are in bytes.
+
 A custom column is [config:|devices:]key[:name][:maxWidth]: an instance option, or <device>.<option> after
 "devices:"; its heading (the key unless given); and a width to cut at (-1 is none, 0 that of the heading).`;

@@ -70,6 +70,11 @@ describe('columns', () => {
     expect(() => instanceColumns({ ...flags, columns: 'nL' }, false)).toThrow("Can't specify column L when not clustered");
   });
 
+  test('the format "raw" gives sizes in bytes', () => {
+    const columns = instanceColumns({ ...flags, columns: 'mD', format: 'csv,raw' }, false);
+    expect(columns.map((column) => column.show(instance))).toEqual(['268435456', '1024']);
+  });
+
   test('the fast and the wide layout', () => {
     expect(instanceColumns({ ...flags, fast: true, 'all-projects': true }, false).map((column) => column.name)[0]).toBe('PROJECT');
     expect(() => instanceColumns({ ...flags, columns: 'n', fast: true }, false)).toThrow("Can't specify --fast with --columns");

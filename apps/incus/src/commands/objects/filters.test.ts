@@ -22,6 +22,7 @@ test.each([
   ['user.env=prod', 'br0'],
   ['u.env=prod', 'br0'],
   ['user.e=prod', ''],
+  ['u.env_b=prod', ''],
   ['user.env=prod|test', 'br0'],
   ['user.env=prod-old,test', 'br1'],
   ['config.ipv4.nat=true', 'br0'],

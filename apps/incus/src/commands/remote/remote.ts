@@ -112,6 +112,9 @@ function copyGlobalCertificates(config: ClientConfig, from: string, to: string):
   }
 }
 
+/** Where the login to a remote is kept: its OIDC tokens, and the cookies of the stock client. */
+const LOGIN_FILES = [(remote: string) => ['oidctokens', `${remote}.json`], (remote: string) => ['jars', remote]];
+
 const rename = command({
   name: 'rename',
   aliases: ['mv'],
@@ -131,6 +134,9 @@ const rename = command({
     for (const extension of remote.global ? [] : ['crt', 'key', 'ca']) {
       const own = config.path('clientcerts', `${from}.${extension}`);
       if (existsSync(own)) renameSync(own, config.path('clientcerts', `${to}.${extension}`));
+    }
+    for (const place of LOGIN_FILES) {
+      if (existsSync(config.path(...place(from)))) renameSync(config.path(...place(from)), config.path(...place(to)));
     }
     config.remotes.set(to, { ...remote, global: false });
     config.remotes.delete(from);
@@ -152,7 +158,7 @@ const remove = command({
     if (remote.global) throw new Error(`Remote ${name} is global and cannot be removed`);
     if (config.defaultRemote === name) throw new Error("Can't remove the default remote");
     config.remotes.delete(name);
-    for (const file of [config.serverCertificatePath(name), config.path('jars', name), config.path('oidctokens', `${name}.json`)]) {
+    for (const file of [config.serverCertificatePath(name), ...LOGIN_FILES.map((place) => config.path(...place(name)))]) {
       rmSync(file, { force: true });
     }
     config.save();
