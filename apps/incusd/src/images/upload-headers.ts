@@ -39,8 +39,8 @@ export function uploadHeaders(request: Pick<IncomingMessage, 'headersDistinct'>)
 
 /** A header is a query such as `alias=a&alias=b`, or one plain name. */
 function namesIn(header: string, key: string): string[] {
-  const query = new URLSearchParams(header);
-  return header === '' || query.has(key) ? query.getAll(key) : [header];
+  const pairs = new URLSearchParams(header);
+  return header === '' || pairs.has(key) ? pairs.getAll(key) : [header];
 }
 
 /** Node reads header bytes as Latin-1; clients send UTF-8. */
