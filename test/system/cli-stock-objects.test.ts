@@ -38,6 +38,8 @@ const withoutNature = (text: string): string =>
     .replaceAll(/\r[^\n\r]*(?=\r)/g, '')
     .replaceAll(/\r */g, '')
     .replace(/[A-Z][\w ]+: 100% \([\d.]+\w+\/s\)$/, '')
+    // Ours names the file that it could not read or write.
+    .replaceAll(/(?<=Error: )Failed to (read|write) "[^"]*": (?=file does not exist)/g, '')
     .replaceAll(/incus_image_\w+(\/incus_image_\w+)?/g, 'FILE')
     .replaceAll(/^ *volatile\..*\n/gm, '')
     .replaceAll(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME')
