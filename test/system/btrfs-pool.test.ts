@@ -190,8 +190,9 @@ onBtrfs('the btrfs driver', () => {
       await exec('mount', ['--bind', pool.path, elsewhere]);
       await makeSubvolume(inPool('foo'));
       await makeSubvolume(inPool('foo/bar'));
-      await expect(makePool('p2', { source: inPool('foo') })).rejects.toThrow('Requested btrfs subvolume exists but is not empty');
+      await expect(makePool('p2', { source: join(elsewhere, 'foo') })).rejects.toThrow('Requested btrfs subvolume exists but is not empty');
       await btrfs('subvolume', 'delete', inPool('foo/bar'));
+      await expect(makePool('p2', { source: inPool('foo') })).rejects.toThrow('Only allowed source path under');
       for (const source of [join(elsewhere, 'foo'), join(elsewhere, 'new')]) {
         pool = await makePool('p2', { source });
         await launch(c1);
