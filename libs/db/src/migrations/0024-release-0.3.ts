@@ -22,6 +22,7 @@ export const migration: Migration = {
   CREATE INDEX backup_series_storage_bucket_id_idx ON backup_series (storage_bucket_id);
   ALTER TABLE backup_jobs ADD COLUMN storage_bucket_id INTEGER REFERENCES storage_buckets (id) ON DELETE CASCADE;
   CREATE INDEX backup_jobs_storage_bucket_id_idx ON backup_jobs (storage_bucket_id);
+  ALTER TABLE networks_address_sets ADD COLUMN spellings TEXT;
   ALTER TABLE instances_backups ADD COLUMN size INTEGER;
   ALTER TABLE storage_volumes_backups ADD COLUMN size INTEGER;
   ALTER TABLE storage_buckets_backups ADD COLUMN size INTEGER;

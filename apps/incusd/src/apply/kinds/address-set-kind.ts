@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { Injectable } from '@nestjs/common';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
 import { findAddressSet } from '@incus/db/repositories/networks/network-address-sets.repository.js';
@@ -21,9 +22,10 @@ export class AddressSetKind implements Kind {
     return {
       config,
       update: async (wanted) => {
-        const addresses = [...(await checkAddresses(wanted.addresses, stored.addresses)).canonical];
+        const { canonical } = await checkAddresses(wanted.addresses, stored.addresses);
+        const addresses = [...(isDeepStrictEqual(canonical, stored.addresses) ? stored.written : wanted.addresses)];
         const after = { description: wanted.description ?? description, config: wantedConfig(config, wanted.config), addresses };
-        return edited(scene, object, editOf({ description, config, addresses: [...stored.addresses] }, after), async () =>
+        return edited(scene, object, editOf({ description, config, addresses: [...stored.written] }, after), async () =>
           (await setsOf(scene)).update(caller, name, () => after),
         );
       },

@@ -92,9 +92,12 @@ export async function checkAddresses(given: readonly string[], stored: readonly 
  * @returns The content to store.
  * @throws Fault `invalid`
  */
-export function checkedAddressSet({ description, addresses, config }: AddressSetContent, checked?: CheckedAddresses): AddressSetContent {
+export function checkedAddressSet(
+  { description, addresses, config }: Omit<AddressSetContent, 'written'>,
+  checked?: CheckedAddresses,
+): AddressSetContent {
   const unknown = Object.keys(config).find((key) => !key.startsWith('user.'));
   if (unknown !== undefined) throw invalid(`Invalid network address set configuration key ${quote(unknown)}`);
   const isChecked = checked?.given.length === addresses.length && checked.given.every((text, index) => text === addresses[index]);
-  return { description, config, addresses: isChecked ? checked.canonical : withoutOverlap(addresses) };
+  return { description, config, addresses: isChecked ? checked.canonical : withoutOverlap(addresses), written: addresses };
 }

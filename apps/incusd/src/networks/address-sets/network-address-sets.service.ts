@@ -68,7 +68,7 @@ export class NetworkAddressSetsService {
       const project = getProject(tx, scopeOf(tx, caller.project, 'networks').owner);
       if (findAddressSet(tx, project.name, post.name) !== undefined) throw invalid('The network address set already exists');
       requireName(networkAclNameError, post.name);
-      await insertAddressSet(tx, project.id, post.name, checkedAddressSet(post, checked));
+      insertAddressSet(tx, project.id, post.name, checkedAddressSet(post, checked));
       tx.emit(setEvent(caller, 'network-address-set-created', project.name, post.name));
       return { project: project.name };
     });
@@ -87,7 +87,7 @@ export class NetworkAddressSetsService {
       const set = this.find(tx, caller, name);
       const content = checkedAddressSet(change(render(set, [])), checked);
       await setImmediate();
-      await updateAddressSet(tx, set.id, content);
+      updateAddressSet(tx, set.id, content);
       tx.emit(setEvent(caller, 'network-address-set-updated', set.project, name));
     });
     await this.peers.confirm(caller, { kind: 'network-acl', baseRevision, here: this.networks.reconcile() });
@@ -144,9 +144,9 @@ const setEvent = (
 ): AnnouncedEvent =>
   networkEvent(caller, { action, path: ['network-address-sets', name], project, ...(context === undefined ? {} : { context }) });
 
-const render = ({ name, description, addresses, config, project }: AddressSetRecord, usedBy: readonly string[]): NetworkAddressSet => ({
+const render = ({ name, description, written, config, project }: AddressSetRecord, usedBy: readonly string[]): NetworkAddressSet => ({
   name,
-  addresses: [...addresses],
+  addresses: [...written],
   ...(Object.keys(config).length === 0 ? {} : { config }),
   description,
   used_by: [...usedBy],
