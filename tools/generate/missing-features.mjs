@@ -37,6 +37,12 @@ export const MISSING_FEATURES = [
   },
   {
     area: 'Devices',
+    feature: '`gputype=native-context`',
+    instead: 'Pass through a whole GPU',
+    messages: ['native-context gpu'],
+  },
+  {
+    area: 'Devices',
     feature: 'Disks with a `ceph:` source',
     instead: 'Mount the file system on the host, and share that directory',
     messages: ['disk source'],

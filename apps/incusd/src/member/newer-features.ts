@@ -5,6 +5,7 @@ import { NIC_BURST_OPTIONS } from '@incus/api/devices/nic-queues.js';
 import { isCpuTopology } from '@incus/api/values/cpu-topology.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { FIRST_VM_HARDWARE, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
+import { STOCK_VOLATILE_KEYS } from '@incus/api/instances/instance-config-keys.js';
 import { loggingTargets } from '@incus/api/server/logging-config.js';
 import type { CallName } from './internal-calls.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '@incus/api/values/backup-keys.js';
@@ -71,6 +72,19 @@ const lastStateAutostart: Uses = ({ config }) => (config['boot.autostart'] === '
 
 const linkLocalBridge: Uses = ({ config }) =>
   /^fe[89ab][\da-f]:/i.test(config['ipv6.address'] ?? '') ? ['ipv6.address to a link-local address'] : [];
+
+const sundayAsSeven: Uses = ({ config }) =>
+  Object.entries(config).flatMap(([name, value]) =>
+    /^(volume\.)?(snapshots|backups(\.drill)?)\.schedule$/.test(name) &&
+    value.split(', ').some((one) => /(^|[,-])0*7/.test(one.split(' ')[4] ?? ''))
+      ? [`the weekday 7 in ${name}`]
+      : [],
+  );
+
+const stockVolatile: Uses = ({ config }) =>
+  Object.keys(config).filter(
+    (name) => STOCK_VOLATILE_KEYS.includes(name) || /^volatile\..+\.(io\.bus|last_state\.vf\.trusted)$/.test(name),
+  );
 
 const serverWildcards: Uses = ({ config }) =>
   config['restricted.images.servers']?.includes('*.') ? ['a wildcard in restricted.images.servers'] : [];
@@ -140,6 +154,8 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [serverWildcards, 24],
   [lastStateAutostart, 24],
   [linkLocalBridge, 24],
+  [sundayAsSeven, 24],
+  [stockVolatile, 24],
   [keysBelow('security.bpffs.'), 22],
   [key('restricted.storage-pools.access'), 19],
   [key('restricted.virtual-machines.nesting'), 19],
@@ -234,6 +250,8 @@ export const NEWER_FEATURES = {
   projectDomains: 24,
   // Release 0.2.0 ignores `image.oci.healthcheck.*`.
   imageHealthChecks: 24,
+  // Release 0.2.0 has `ipv4.dhcp.gateway=none` for OVN networks only.
+  bridgeWithoutGateway: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

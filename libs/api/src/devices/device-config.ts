@@ -155,6 +155,7 @@ function kindOf(type: string, device: Readonly<ConfigMap>, context: Pick<DeviceC
     case 'infiniband':
       return `infiniband-${device.nictype ?? ''}`;
     case 'gpu':
+      if (device.gputype === 'native-context') throw notImplemented('native-context gpu device');
       return ['mig', 'mdev', 'sriov'].includes(device.gputype ?? '') ? `gpu-${device.gputype}` : 'gpu-physical';
     default:
       // `nic-bridged` and similar names are internal kinds, not valid types.

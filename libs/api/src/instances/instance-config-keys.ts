@@ -154,6 +154,17 @@ function rawLxcKeyError(key: string): string | undefined {
 /** A line break would be a line of its own in the container's configuration. */
 const environmentValue: Check = (value) => (/[\n\r\0]/.test(value) ? 'Environment variables cannot contain line breaks' : undefined);
 
+/** What Incus 7.0 records about an instance, and sends along when it moves one here. Nothing here reads them. */
+export const STOCK_VOLATILE_KEYS = [
+  'volatile.last_state.agent',
+  'volatile.selinux.context',
+  'volatile.vm.boot_state',
+  'volatile.vm.hotplug.memory',
+  'volatile.vm.needs_reset',
+  'volatile.vm.rtc_adjustment',
+  'volatile.vm.rtc_offset',
+];
+
 export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> = {
   // Any type.
   'boot.autorestart': any(safe(optional(isBool))),
@@ -296,6 +307,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'agent.nic_config': vm(safe(optional(isBool))),
   'volatile.apply_nvram': vm(guarded(VOLATILE, optional(isBool))),
   'volatile.vm.definition': vm(guarded(VOLATILE, anything)),
+  ...Object.fromEntries(STOCK_VOLATILE_KEYS.map((key) => [key, any(guarded(VOLATILE, anything))])),
   'volatile.vsock_id': vm(guarded(VOLATILE, optional(isInt64))),
 };
 
@@ -307,6 +319,7 @@ const pciePort: Check = (value) =>
 /** Ends of the names of `volatile.<device>.*`. */
 const VOLATILE_SUFFIXES: readonly (readonly [string, Check])[] = [
   ['.last_state.ip_addresses', listOf(isIp)],
+  ['.io.bus', (value) => (/^\d+$/.test(value) ? pciePort(value) : oneLine(value))],
   ['.host_name', oneLine],
   ['.name', oneLine],
   ...[
@@ -322,6 +335,7 @@ const VOLATILE_SUFFIXES: readonly (readonly [string, Check])[] = [
     '.last_state.vf.id',
     '.last_state.vf.parent',
     '.last_state.vf.spoofcheck',
+    '.last_state.vf.trusted',
     '.last_state.vf.vlan',
   ].map((suffix): readonly [string, Check] => [suffix, anything]),
   ['.bus', pciePort],

@@ -1,6 +1,7 @@
 import type { KeyTexts } from '../values/key-text.js';
 import { BACKUP_TEXTS, INSTANCE_BACKUP_TEXTS } from '../values/backup-keys.js';
 import { HEALTH_CHECK_TEXTS } from './health-check.js';
+import { STOCK_VOLATILE_KEYS } from './instance-config-keys.js';
 
 /**
  * What each instance key does and what holds while it is not set, for `GET /1.0/metadata/configuration` and `docs/reference/configuration.md`.
@@ -106,6 +107,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'security.sev.session.dh': undefined,
   'volatile.apply_nvram': ['Gives a VM with `initial.*` keys a new NVRAM at its next boot.', '`false`'],
   'volatile.vm.definition': undefined,
+  ...Object.fromEntries(STOCK_VOLATILE_KEYS.map((key) => [key, undefined])),
   'image.vm_hardware': ['Layout of PCI addresses and disk identifiers that the guest of a VM expects, such as `lxd`. A takeover sets it.'],
   'volatile.vsock_id': ['The vsock context ID (CID) of the VM.'],
 

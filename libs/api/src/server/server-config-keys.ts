@@ -117,7 +117,9 @@ const KEYS = {
   'authorization.client.oidc': route('openfga', 'groups'),
   'authorization.client.tls': route('openfga'),
   'authorization.client.tls-restricted': route('openfga', 'tls'),
-  'authorization.client.unix': route(),
+  'authorization.client.unix': global({
+    check: (value) => (value === 'openfga' ? 'OpenFGA for the Unix socket is not implemented' : route().check(value)),
+  }),
   'authorization.openfga.api.token': global({ sensitive: true }),
   'authorization.openfga.api.url': global({ sensitive: true, check: optional(webAddress) }),
   'authorization.openfga.store.id': global(),

@@ -33,7 +33,8 @@ const BOUNDS: readonly Bounds[] = [
   { least: 0, most: 23, names: [], nameBase: 0 },
   { least: 1, most: 31, names: [], nameBase: 0 },
   { least: 1, most: 12, names: MONTHS, nameBase: 1 },
-  { least: 0, most: 6, names: DAYS, nameBase: 0 },
+  // Sunday is 0 and 7.
+  { least: 0, most: 7, names: DAYS, nameBase: 0 },
 ];
 
 function fieldError(field: string, bounds: Bounds): string | undefined {

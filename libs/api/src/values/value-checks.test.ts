@@ -110,7 +110,7 @@ describe('expiry', () => {
 
 describe('schedules', () => {
   const aliases = ['@daily'];
-  test.each(['@daily', '@DAILY, 0 6 * * *', '*/5 0-6/2 1,15 jan-mar MON', '? * * * *'])('%s', (schedule) => {
+  test.each(['@daily', '@DAILY, 0 6 * * *', '*/5 0-6/2 1,15 jan-mar MON', '? * * * *', '0 6 * * 5-7'])('%s', (schedule) => {
     expect(scheduleError(schedule, aliases)).toBeUndefined();
   });
 

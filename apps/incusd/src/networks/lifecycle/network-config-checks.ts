@@ -25,6 +25,7 @@ import { requireZones } from '../zones/zones-of-network.js';
 import { requireFreeParent } from './parent-use.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import { networkRules } from '@incus/drivers/network/registry.js';
+import { requireKnownToMembers } from './network-gate.js';
 
 /** Checks the new configuration of an existing network. */
 @Injectable()
@@ -48,7 +49,7 @@ export class NetworkConfigChecks {
     requireShortLists([asked], [former]);
     checkNetworkHostAccess(await this.store.read((view) => getProject(view, caller.project)), networkRules(network.type), asked, former);
     driver.validate(name, asked);
-    this.peers.gate.requireSettings(former, asked);
+    requireKnownToMembers(this.peers.gate, network.type, former, asked);
     if (usesOpenVSwitch(asked) !== usesOpenVSwitch(former)) await this.store.read((view) => this.requireIdle(view, network));
     this.store.readNow((view) => demandNetworkReferences(view, caller, project, asked, former));
     const taken = this.store.readNow(networkSubnets).filter((subnet) => !Object.values(former).includes(subnet));

@@ -18,6 +18,7 @@ import type { Tables } from '@incus/db/store/rehearsal.js';
 import { setNetworkMemberState, setNetworkState } from '@incus/db/repositories/networks/networks.repository.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { networkRules } from '@incus/drivers/network/registry.js';
+import { requireKnownToMembers } from './network-gate.js';
 
 /** Checks a request to create a network, and passes it to the steps for a single server or for a cluster. */
 @Injectable()
@@ -65,7 +66,7 @@ export class NetworkCreateService {
     if (owner !== DEFAULT_PROJECT && !capabilitiesOf({ type }).allowedInProjects)
       throw invalid('Network type does not support non-default projects');
     for (const config of configs) checkNetworkHostAccess(requested, networkRules(type), config, {});
-    for (const config of configs) this.peers.gate.requireSettings({}, config);
+    for (const config of configs) requireKnownToMembers(this.peers.gate, type, {}, config);
     const event = networkEvent(caller, { action: 'network-created', path: ['networks', post.name], project: owner });
     return { driver, type, project: owner, post, event };
   }

@@ -63,3 +63,11 @@ test('@startup matches only the start of an instance', () => {
   expect(isStartupScheduled('@daily')).toBe(false);
   expect(isStartupScheduled('')).toBe(false);
 });
+
+test.each([
+  ['7', true],
+  ['5-7', true],
+  ['1/2', false],
+])('the weekday %s names Sunday: %s', (weekday, expected) => {
+  expect(isScheduled(`* * * * ${weekday}`, { ...AT, dayOfWeek: 0 }, 1)).toBe(expected);
+});

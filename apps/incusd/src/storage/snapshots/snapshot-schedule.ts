@@ -114,7 +114,9 @@ const DAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
 
 function isOnDay([, , dayOfMonth, month, dayOfWeek]: Fields, at: Minute): boolean {
   const onDay = fieldMatches(dayOfMonth, at.dayOfMonth, { least: 1, most: 31, names: [] });
-  const onWeekday = fieldMatches(dayOfWeek, at.dayOfWeek, { least: 0, most: 6, names: DAYS });
+  // Sunday is also 7, but only where that is written: an open range ends with Saturday.
+  const weekdays = at.dayOfWeek === 0 ? [0, 7] : [at.dayOfWeek];
+  const onWeekday = weekdays.some((day) => fieldMatches(dayOfWeek, day, { least: 0, most: 6, names: DAYS }));
   // Two restricted day fields are alternatives, as in every cron.
   const rightDay = isOpen(dayOfMonth) || isOpen(dayOfWeek) ? onDay && onWeekday : onDay || onWeekday;
   return rightDay && fieldMatches(month, at.month, { least: 1, most: 12, names: MONTHS });

@@ -36,7 +36,7 @@ const CHECKS: Readonly<Record<string, AddressCheck>> = {
     const isFull = subnet.address.family === 4 && subnet.prefixLength > 30 && hasDhcp;
     return isFull ? `${quote(value)} leaves no addresses for DHCP. Use a shorter prefix, or set ipv4.dhcp to false` : undefined;
   },
-  'dhcp.gateway': (value, subnet) => withinError(value, subnet),
+  'dhcp.gateway': (value, subnet) => (value === 'none' ? undefined : withinError(value, subnet)),
   'dhcp.ranges': (value, subnet) => {
     for (const range of listItems(value)) {
       const [first = '', last = ''] = range.split('-');

@@ -40,7 +40,7 @@ export const BRIDGE_RULES: KeyRules = {
   'ipv4.address': admin(addressOrMode(is.isIpv4Cidr)),
   'ipv4.dhcp': admin(is.optional(is.isBool)),
   'ipv4.dhcp.expiry': admin(is.oneLine),
-  'ipv4.dhcp.gateway': admin(is.optional(is.isIpv4)),
+  'ipv4.dhcp.gateway': admin(is.optional((value) => (value === 'none' ? undefined : is.isIpv4(value)))),
   'ipv4.dhcp.ranges': admin(is.optional(is.listOf(is.isIpv4Range))),
   'ipv4.dhcp.routes': admin(is.optional(is.isDhcpRouteList)),
   'ipv4.firewall': admin(is.optional(is.isBool)),

@@ -54,7 +54,7 @@ export const BRIDGE_TEXTS: KeyTexts = {
   'dns.zone.reverse.ipv4': ['Network zone that lists the names of instances by IPv4 address.'],
   'dns.zone.reverse.ipv6': ['Network zone that lists the names of instances by IPv6 address.'],
   ...family(4),
-  'ipv4.dhcp.gateway': ['Gateway that DHCP announces.', 'the bridge'],
+  'ipv4.dhcp.gateway': ['Gateway that DHCP announces, or `none`.', 'the bridge'],
   'ipv4.dhcp.routes': ['Routes that DHCP announces, as pairs of `NETWORK,GATEWAY`.'],
   ...family(6),
   'ipv6.dhcp.stateful': ['Assigns addresses by DHCP; otherwise instances choose their own.', '`false`'],

@@ -24,6 +24,11 @@ const LINES: readonly (readonly [name: string, config: Record<string, string>, l
     `${head} --listen-address=10.91.17.1 ${dhcp} --dhcp-range 10.91.17.2,10.91.17.254,1h --listen-address=fd42:91:17:1::1 --enable-ra --dhcp-range ::,constructor:br0,ra-stateless,ra-names ${dns6} ${dns} ${tail}`,
   ],
   [
+    'no gateway',
+    { ...v4, 'ipv4.dhcp.gateway': 'none' },
+    `${head} --listen-address=10.91.17.1 ${dhcp} --dhcp-option=3 --dhcp-range 10.91.17.2,10.91.17.254,1h ${dns} ${tail}`,
+  ],
+  [
     'everything',
     {
       ...v4,

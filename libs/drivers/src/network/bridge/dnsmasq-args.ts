@@ -38,7 +38,9 @@ function ipv4Args(settings: BridgeSettings, paths: DnsmasqPaths): string[] {
   args.push(...dhcpBase(paths));
   const servers = dns.nameservers.filter((server) => server.family === 4).map(formatIp);
   const force = (option: number, value: string): void => void args.push(`--dhcp-option-force=${option}${value === '' ? '' : `,${value}`}`);
-  if (dhcp4.gateway !== '') force(3, dhcp4.gateway);
+  // Without a value, dnsmasq leaves out the option.
+  if (dhcp4.gateway === 'none') args.push('--dhcp-option=3');
+  else if (dhcp4.gateway !== '') force(3, dhcp4.gateway);
   // Nameservers of the other family only: an empty option keeps dnsmasq from announcing itself.
   if (dns.nameservers.length > 0) force(6, servers.join(','));
   if (mtu !== MTU_DEFAULT) force(26, String(mtu));

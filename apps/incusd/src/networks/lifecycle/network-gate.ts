@@ -1,0 +1,12 @@
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import type { VersionGate } from '../../member/version-gate.js';
+
+const GATEWAY = 'ipv4.dhcp.gateway';
+
+/** Every member has to know the keys and values that are new in a network of this type. @throws Fault `invalid` */
+export function requireKnownToMembers(gate: VersionGate, type: string, before: ConfigMap, after: ConfigMap): void {
+  gate.requireSettings(before, after);
+  if (capabilitiesOf({ type }).routedBy === 'host' && after[GATEWAY] === 'none' && before[GATEWAY] !== 'none')
+    gate.require('bridgeWithoutGateway', `set ${GATEWAY} to none`);
+}
