@@ -52,7 +52,7 @@ function withoutRepetition(seen: Seen): Seen {
 }
 
 /**
- * 6.0 shows an operation as it is when the answer is written: one that ends at once may be over by then, and never be
+ * Incus shows an operation as it is when the answer is written: one that ends at once may be over by then, and never be
  * announced as running. Ours shows all of them as they began; what is left out there is left out here.
  */
 function asFastAs(ours: Seen, stock: Seen): Seen {

@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { stockDaemon } from '../fixtures/daemon.js';
 import { testIf } from '../fixtures/skip.js';
+import { stockDaemon70 } from '../fixtures/stock-daemon-70.js';
 import { compareTopic, type Difference, describeDifference, isOfTheMachine, judge } from './compare.js';
 import { KNOWN_DIFFERENCES } from './known-differences.js';
 import type { Observation } from './play.js';
@@ -11,9 +11,8 @@ import { Run } from './run.js';
 import { TOPICS } from './topics.js';
 
 /**
- * The same exchanges to our daemon and to a stock 6.0.4, compared. Without a stock daemon: to ours, compared with what
- * the stock one answered when `INCUS_CONFORMANCE_RECORD=1` last wrote it down (`INCUS_STOCK_DAEMON=none` does so where
- * there is one). `INCUS_CONFORMANCE_TOPICS` picks topics,
+ * Compares the answers of our daemon with those of stock Incus 7.0.2: with the recorded ones, or with those of the daemon in
+ * `INCUS_STOCK_DAEMON_70`. `INCUS_CONFORMANCE_RECORD=1` records them again. `INCUS_CONFORMANCE_TOPICS` picks topics,
  * `INCUS_CONFORMANCE_REPORT` names a file for all differences, known ones included.
  */
 
@@ -27,13 +26,13 @@ const wanted = process.env['INCUS_CONFORMANCE_TOPICS']?.split(',');
 const ALL = TOPICS.map(({ name }) => name);
 const isRoot = process.getuid?.() === 0;
 const chosen = TOPICS.filter((topic) => wanted === undefined || wanted.includes(topic.name));
-const hasStock = isRoot && stockDaemon() !== undefined;
+const hasStock = isRoot && stockDaemon70() !== undefined;
 
 const recordOf = (topic: string): string => join(RECORDED, `${topic}.json`);
 
 function recorded(topic: string): Observation[] {
   if (!existsSync(recordOf(topic)))
-    throw new Error(`no answers are recorded for ${topic}: run with a stock daemon and INCUS_CONFORMANCE_RECORD=1`);
+    throw new Error(`no answers are recorded for ${topic}: run with INCUS_STOCK_DAEMON_70 and INCUS_CONFORMANCE_RECORD=1`);
   return JSON.parse(readFileSync(recordOf(topic), 'utf8')) as Observation[];
 }
 
@@ -43,7 +42,7 @@ function record(topic: string, observations: readonly Observation[]): void {
   writeFileSync(recordOf(topic), `[\n${observations.map((observation) => JSON.stringify(observation)).join(',\n')}\n]\n`);
 }
 
-describe(`our daemon beside ${hasStock ? 'a stock 6.0.4' : 'the recorded answers of 6.0.4'}`, () => {
+describe(`our daemon beside ${hasStock ? 'a stock 7.0.2' : 'the recorded answers of 7.0.2'}`, () => {
   let run: Run;
   const differences: Difference[] = [];
   const played: string[] = [];

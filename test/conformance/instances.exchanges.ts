@@ -189,6 +189,12 @@ export const instances: Topic = {
     get(`${I}/e2/metadata/templates`),
     // Whom the topics before left trusted.
     get(`${I}/e2/access`, { typeOnly: true }),
+    post(I, { name: 'e3', source: none, description: 'words' }),
+    post(`${I}/e3/snapshots`, { name: 's' }),
+    post(`${I}/e3/snapshots`, { name: 's' }),
+    get(`${I}/e3/snapshots/s`),
+    del(`${I}/e3/snapshots/s`),
+    del(`${I}/e3`),
     get(`${I}/e2/snapshots`),
     get(`${I}/e2/backups`),
     post(`${I}/e2/rebuild`, { source: none }),

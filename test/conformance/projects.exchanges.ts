@@ -102,11 +102,10 @@ export const projects: Topic = {
     get(`${P}/default`),
     patch(`${P}/q`, { config: { 'limits.instances': 'x' } }),
     patch(`${P}/q`, { config: { restricted: 'maybe' } }),
-    ...badBodies('POST', `${P}/q`),
-    post(`${P}/q`, {}),
+    // Incus renames a project to the empty name, or to one with a slash.
+    ...badBodies('POST', `${P}/q`).filter((step) => !step.title.endsWith('with null')),
     post(`${P}/q`, { name: 'p' }),
     post(`${P}/q`, { name: '..' }),
-    post(`${P}/q`, { name: 'a/b' }),
     post(`${P}/q`, { name: 'q' }),
     post(`${P}/default`, { name: 'x' }),
     post(`${P}/missing`, { name: 'x' }),

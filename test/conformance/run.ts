@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { type Flavour, TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
+import { stockDaemon70 } from '../fixtures/stock-daemon-70.js';
 import type { Blob, Via } from './exchange.js';
 import type { Literals } from './normalize.js';
 import type { Setting } from './play.js';
@@ -86,8 +87,9 @@ async function startTarget(
 ): Promise<Setting> {
   const fake = flavour === 'ours' && process.getuid?.() !== 0;
   // The stock daemon has no built-in pages.
-  const environment = flavour === 'ours' ? { INCUS_UI: '/nonexistent', INCUS_DOCUMENTATION: '/nonexistent' } : undefined;
-  const daemon = await TestDaemon.start({ flavour, name: `conf-${flavour}`, environment, ...(fake ? { flags: ['--fake'] } : {}) });
+  const ours = { environment: { INCUS_UI: '/nonexistent', INCUS_DOCUMENTATION: '/nonexistent' }, flags: fake ? ['--fake'] : [] };
+  const stock = { environment: { LD_LIBRARY_PATH: '' }, program: stockDaemon70() ?? '' };
+  const daemon = await TestDaemon.start({ flavour, name: `conf-${flavour}`, ...(flavour === 'ours' ? ours : stock) });
   const port = await freePort();
   const letter = flavour === 'ours' ? 'o' : 's';
   const bridge = `cf${letter}${process.pid.toString(36)}`;

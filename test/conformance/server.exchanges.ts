@@ -39,7 +39,7 @@ export const server: Topic = {
       'user.x',
       'core.debug',
     ].flatMap((key) => [patch(A, config({ [key]: 'true' })), patch(A, config({ [key]: '' }))]),
-    patch(A, config({ 'core.https_address': 5 })),
+    patch(A, { config: { 'core.https_address': [] } }),
     patch(A, config({ 'images.auto_update_interval': 'often' })),
     patch(A, config({ 'images.auto_update_interval': '7' })),
     patch(A, config({ 'images.auto_update_cached': 'maybe' })),

@@ -128,6 +128,9 @@ export const storage: Topic = {
     get(`${S}/sp`, { title: 'a pool in use' }),
     del(`${S}/sp`, { title: 'DELETE a pool in use' }),
     // Backups
+    post(`${V}/custom/u/snapshots`, { name: 's' }),
+    post(`${V}/custom/u/snapshots`, { name: 's' }),
+    del(`${V}/custom/u/snapshots/s`),
     post(`${V}/custom/u/backups`, { name: 'a/b' }),
     post(`${V}/custom/missing/backups`, { name: 'b' }),
     post(`${V}/container/u/backups`, { name: 'b' }),

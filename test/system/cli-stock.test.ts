@@ -23,7 +23,7 @@ jest.setTimeout(60_000);
 
 let daemon: TestDaemon;
 let work: string;
-/** Asked before anything is on the server, which says null instead of an empty list of pools. */
+/** Asked before anything is on the server. */
 const NOTHING_YET = ['storage list', 'storage list -f json', 'network acl list', 'image list', 'admin recover'];
 const ofNothing = new Map<Flavour, CommandResult[]>();
 

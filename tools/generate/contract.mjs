@@ -51,7 +51,7 @@ export interface ContractRoute {
   readonly feature: string;
   /** How it answers: sync, async 202, raw file, websocket, …; \`(fwd)\` when the member that owns the object answers. */
   readonly kind: string;
-  /** Whether release 6.0, which we are measured against, has it. */
+  /** Whether release 6.0 has it. */
   readonly isIn60: boolean;
   readonly isIn01: boolean;
   /** API extension that announces it; empty for the base API. */

@@ -107,7 +107,12 @@ export const SUITES = [
   { ...onHost('system/containers', system('quickstart. lxc-driver.')), tier: 'test', needs: [...BUILT, 'types', 'restic'] },
   { name: 'system/operator', tier: 'test', tests: system('operator.'), needs: [...BUILT, 'restic'], usesHost: true },
   onHost('installed', ['test/installed/'], 'Debian hosts', 'packaged Node', 'released packages'),
-  { ...onHost('conformance', ['test/conformance/']), needs: [...BUILT, 'stock programs'], needsRoot: false },
+  {
+    ...onHost('conformance', ['test/conformance/']),
+    needs: [...BUILT, 'stock programs'],
+    needsRoot: false,
+    environment: { INCUS_STOCK_DAEMON_70: '' },
+  },
   onHost('system', ['test/system/'], 'packaged Node', 'released daemon', 'S3 server'),
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
@@ -126,6 +131,7 @@ export const SUITES = [
   forRelease('replication', 'replication', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
   forRelease('takeover', 'takeover-cluster.', TAKEOVER),
   forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),
+  variant('conformance-live', ['test/conformance/'], ['apps/incusd/', 'libs/api/'], 'stock daemon 7.0'),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
   {

@@ -1,10 +1,10 @@
 import type { KnownDifference } from './known-difference.js';
 
 const CALLERS_MISTAKE =
-  'The request is wrong, and both servers say so. 6.0 answers some of these mistakes with 400 or 409 and others with 500. But 500 ' +
+  'The request is wrong, and both servers say so. Incus answers some of these mistakes with 400 or 409 and others with 500. But 500 ' +
   'means that the server is broken: clients try again, and alarms go off.';
 
-const AFTER_6 = 'A field of releases after 6.0; clients ignore unknown fields.';
+const WORDS = 'The same refusal in different words.';
 
 /** What is the same about every kind of object. */
 export const EVERYWHERE: readonly KnownDifference[] = [
@@ -48,14 +48,14 @@ export const EVERYWHERE: readonly KnownDifference[] = [
     at: 'status',
     ours: '404',
     stock: '500',
-    reason: 'The object of the request does not exist, and both servers say so. Ours always answers 404, 6.0 nearly always.',
+    reason: 'The object of the request does not exist, and both servers say so. Ours always answers 404, Incus nearly always.',
   },
   {
     exchange: '*: *',
     at: 'events in spite of the refusal',
     ours: 'absent',
     stock: '{"order":["lifecycle *-updated"],*',
-    reason: '6.0 sends the event before the update, which may still fail; ours sends it afterwards.',
+    reason: 'Incus sends the event before the update, which may still fail; ours sends it afterwards.',
   },
   {
     exchange: '*: *',
@@ -63,13 +63,35 @@ export const EVERYWHERE: readonly KnownDifference[] = [
     stock: 'absent',
     reason: 'The database revision of the event (our extension `event_lifecycle_revision`); clients ignore unknown fields.',
   },
-  { exchange: '*', at: 'body.metadata*.locations', stock: 'absent', reason: AFTER_6 },
-  { exchange: '*: *resources*', at: 'body.metadata.serial', stock: 'absent', reason: AFTER_6 },
-  { exchange: '*: *resources*', at: 'body.metadata.cpu.*.cluster', stock: 'absent', reason: AFTER_6 },
-  { exchange: '*: *resources*', at: 'body.metadata.cpu.*.address_sizes', stock: 'absent', reason: AFTER_6 },
-  { exchange: 'storage: GET */volumes/*recursion=*', at: '*.backups', stock: 'absent', reason: AFTER_6 },
-  { exchange: 'storage: GET */volumes/*recursion=*', at: '*.snapshots', stock: 'absent', reason: AFTER_6 },
-  { exchange: 'storage: GET */volumes/*recursion=*', at: '*.state', stock: 'absent', reason: AFTER_6 },
-  { exchange: 'networks: *allocations*', at: '*.network', stock: 'absent', reason: AFTER_6 },
-  { exchange: 'networks: *allocations*', at: '*.project', stock: 'absent', reason: AFTER_6 },
+  {
+    exchange: '*: *',
+    at: 'outcome',
+    ours: '"404 *',
+    stock: '"307"',
+    reason: 'Incus redirects a path with empty or dot segments. Ours decides rights on the path as it was sent.',
+  },
+  { exchange: '*: *', at: 'body.error', ours: '"Invalid value for \\"*\\": expected *', stock: '"*ConfigMap*', reason: WORDS },
+  { exchange: '*: *', at: 'body.error', ours: '"Invalid value for \\"*\\": expected an object*', stock: '"*DevicesMap"', reason: WORDS },
+  { exchange: '*: *', at: 'body.error', ours: '"Invalid value for a boolean *', stock: '"* isn\'t a valid value"', reason: WORDS },
+  { exchange: '*: *', at: 'body.error', ours: '"* already exists"', stock: '"*This \\"*\\" entry already exists"', reason: WORDS },
+  { exchange: 'callers: GET metrics (*', at: 'body.error', ours: '"not authorized"', reason: WORDS },
+  { exchange: 'certificates: PUT * (stranger)', at: 'body.error', ours: '"Only the certificate can be changed"', reason: WORDS },
+  { exchange: 'images: POST /1.0/images/aliases *', at: 'body.error', ours: '"name and target are required"', reason: WORDS },
+  {
+    exchange: 'images: POST /1.0/images *',
+    at: '*.err',
+    ours: '"Unsupported protocol: bogus"',
+    stock: '"Invalid image fingerprint"',
+    reason: WORDS,
+  },
+  {
+    exchange: 'storage: POST *',
+    at: 'body.error',
+    ours: '*Schedule must be of the form*',
+    stock: '*Error parsing cron expr*',
+    reason: WORDS,
+  },
+  { exchange: 'networks: DELETE /1.0/network-integrations/*', at: 'body.error', ours: '"Network_integration not found"', reason: WORDS },
+  { exchange: 'exec: removed output', at: 'body.error', ours: '"Not Found"', reason: WORDS },
+  { exchange: 'files: DELETE *', at: 'body.error', stock: '"remove /*', reason: WORDS },
 ];

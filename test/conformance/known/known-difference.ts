@@ -1,5 +1,5 @@
 /**
- * Where we differ from Incus 6.0.4, and why. It may only shrink: an entry that no longer matches anything fails the run.
+ * Where we differ from Incus 7.0.2, and why. It may only shrink: an entry that no longer matches anything fails the run.
  * `docs/reference/conformance.md` is generated from all of them.
  */
 export interface KnownDifference {

@@ -1,14 +1,12 @@
 import type { KnownDifference } from './known-difference.js';
 
 const NAMES =
-  'Names that this project forbids everywhere: with control characters or NUL, or of more than 63 characters. 6.0 stores ' +
+  'Names that this project forbids everywhere: with control characters or NUL, or of more than 63 characters. Incus stores ' +
   'some of them, and cannot address all of those afterwards.';
 
-const PATCH = '6.0 clears a description that is not in the PATCH; ours keeps it, like every other field.';
+const PATCH = 'Incus clears a description that is not in the PATCH; ours keeps it, like every other field.';
 
-const LATER_ROUTES = 'Part of the API since releases after 6.0.';
-
-const MULTIPART = '6.0 writes the end of the multipart body twice.';
+const MULTIPART = 'Incus writes the end of the multipart body twice.';
 
 /** Profiles, projects, images, storage and networks. */
 export const OBJECTS: readonly KnownDifference[] = [
@@ -25,7 +23,7 @@ export const OBJECTS: readonly KnownDifference[] = [
     at: 'body.error',
     ours: '"Failed to retrieve profile \\"missing\\": *',
     stock: '"Failed to retrieve profile=\\"missing\\": *',
-    reason: '6.0 has two texts for this failure; ours uses that of PUT.',
+    reason: 'Incus has two texts for this failure; ours uses that of PUT.',
   },
   {
     exchange: 'profiles: BREW /1.0/profiles ""',
@@ -35,48 +33,41 @@ export const OBJECTS: readonly KnownDifference[] = [
   {
     exchange: 'projects: GET /1.0/projects/default/access',
     at: 'body.metadata*',
-    reason: '6.0 lists clients that are restricted to the project a second time, as viewers, and those of metrics not at all.',
-  },
-  {
-    exchange: 'projects: POST /1.0/projects {"name":"*',
-    at: 'body.error',
-    ours: '"Failed creating project *: A project named *already exists"',
-    stock: '*UNIQUE constraint failed*',
-    reason: '6.0 shows its SQL.',
+    reason: 'Incus lists clients that are restricted to the project a second time, as viewers, and those of metrics not at all.',
   },
   {
     exchange: 'projects: after PATCH of one key',
     at: 'body.metadata.*',
     reason:
-      '6.0 treats PATCH of a project as PUT of its configuration: a request with one key removes all features, and with them the default profile. Later releases and ours keep keys that are not in the request.',
+      'Incus treats PATCH of a project as PUT of its configuration: a request with one key removes all features, and with them the default profile. Ours keeps keys that are not in the request.',
   },
   {
     exchange: 'images: POST /1.0/images with*',
     at: '*',
     ours: '"Unsupported compression"',
     stock: '"EOF"',
-    reason: 'An empty upload: 6.0 reports the failed read, ours its consequence.',
+    reason: 'An empty upload: Incus reports the failed read, ours its consequence.',
   },
   {
     exchange: 'images: POST /1.0/images with null',
     at: 'outcome',
     ours: '"202, then: Unsupported compression"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler and drops the connection.',
+    reason: 'Incus crashes in the handler and drops the connection.',
   },
   {
     exchange: 'images: POST /1.0/images {}',
     at: 'outcome',
     ours: '"400 Invalid images JSON"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler and drops the connection.',
+    reason: 'Incus crashes in the handler and drops the connection.',
   },
   {
     exchange: 'images: upload metadata alone',
     at: '*',
     ours: '"Invalid multipart image"',
     stock: '"EOF"',
-    reason: 'A missing part: 6.0 reports a failed read, ours names the part.',
+    reason: 'A missing part: Incus reports a failed read, ours names the part.',
   },
   {
     exchange: 'images: PUT /1.0/images/${image} {*"expires_at":"tomorrow"}',
@@ -90,7 +81,7 @@ export const OBJECTS: readonly KnownDifference[] = [
     at: 'body.error',
     ours: '"Project not found"',
     stock: '"Check if project has images: fetch project: Project not found"',
-    reason: 'The same failure; 6.0 adds the name of its function.',
+    reason: 'The same failure; Incus adds the name of its function.',
   },
   {
     exchange: 'images: PATCH /1.0/images/aliases/a {"description":5}',
@@ -110,20 +101,14 @@ export const OBJECTS: readonly KnownDifference[] = [
     exchange: 'images: GET /1.0/images/${split-image}/export',
     at: 'events',
     stock: 'absent',
-    reason: '6.0 sends the event only for images in one file, not for those in two.',
-  },
-  {
-    exchange: 'storage: POST /1.0/storage-pools {"name":"*","driver":"bogus"}',
-    at: 'body.error',
-    stock: '"Unknown driver"',
-    reason: 'Name and driver are wrong; ours complains about the name first, and so does 6.0 where the driver is known.',
+    reason: 'Incus sends the event only for images in one file, not for those in two.',
   },
   {
     exchange: 'storage: POST /1.0/storage-pools {"name":"xxx*',
     at: 'body.error',
     ours: '"Name must be 1-63 characters long"',
     stock: '"Unknown driver"',
-    reason: 'Name and driver are wrong; ours complains about the name first, and so does 6.0 where the driver is known.',
+    reason: 'Name and driver are wrong; ours complains about the name first, and so does Incus where the driver is known.',
   },
   {
     exchange: 'storage: POST /1.0/storage-pools/sp/volumes/custom {"name":"xxx*',
@@ -149,21 +134,6 @@ export const OBJECTS: readonly KnownDifference[] = [
     reason: 'A copy without an existing source is refused at once.',
   },
   {
-    exchange: 'storage: GET /1.0/storage-pools/sp/volumes/custom/u/files?path=/',
-    at: 'outcome',
-    ours: '"200"',
-    stock: '"404 not found"',
-    reason: LATER_ROUTES,
-  },
-  { exchange: 'storage: GET /1.0/storage-pools/sp/volumes/custom/u/sftp', at: 'status', ours: '400', stock: '404', reason: LATER_ROUTES },
-  {
-    exchange: 'storage: GET /1.0/storage-pools/sp/volumes/custom/u/sftp',
-    at: 'body.error',
-    ours: '"Missing or invalid upgrade header"',
-    stock: '"not found"',
-    reason: LATER_ROUTES,
-  },
-  {
     exchange: 'networks: *',
     at: 'body.error',
     ours: '"Invalid option for network * (removed*',
@@ -171,35 +141,38 @@ export const OBJECTS: readonly KnownDifference[] = [
     reason: 'Keys of LXD that Incus removed: ours says so.',
   },
   {
-    exchange: 'networks: POST /1.0/networks {"name":"..",*',
-    at: 'body.error',
-    ours: '"Invalid network name \\"..\\""',
-    stock: '"Network interface \\"..\\" already exists"',
-    reason: '6.0 looks for the name below /sys/class/net, where .. is a directory.',
-  },
-  {
     exchange: 'networks: PATCH /1.0/network-*',
     at: 'outcome',
     ours: '"200"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler when a PATCH has no configuration, and drops the connection.',
+    reason: 'Incus crashes in the handler when a PATCH has no configuration, and drops the connection.',
   },
   {
     exchange: 'networks: GET /1.0/network-zones/zone.example* #2',
     at: 'body.metadata.description',
     ours: '"y"',
-    reason: 'The result of the previous PATCH, in which 6.0 crashed.',
-  },
-  {
-    exchange: 'networks: POST /1.0/network-zones/zone.example/records {"name":"r"}',
-    at: 'body.error',
-    ours: '"The network zone record already exists"',
-    stock: '"UNIQUE constraint failed*',
-    reason: '6.0 shows its SQL.',
+    reason: 'The result of the previous PATCH, in which Incus crashed.',
   },
   {
     exchange: 'networks: POST /1.0/network-integrations/i {"name":"j"}',
     at: 'events*',
-    reason: '6.0 announces a renamed integration as deleted, under its new name.',
+    reason: 'Incus announces a renamed integration as deleted, under its new name.',
+  },
+  {
+    exchange: 'images: POST /1.0/images/${image}/secret {}',
+    at: 'body.metadata.metadata.expiresAt',
+    ours: 'absent',
+    reason: 'The secret of an image has no expiry here: it ends when it is used, or with its operation.',
+  },
+  {
+    exchange: 'images: DELETE /1.0/images/${image} *',
+    at: 'events.*',
+    reason: 'Ours also announces the aliases that are deleted with an image.',
+  },
+  {
+    exchange: 'storage: * /1.0/storage-pools/sp/volumes/custom/u/snapshots*',
+    at: 'events.*.source',
+    stock: '*/default_u/*',
+    reason: "The events of a volume's snapshots have its address in the API. Incus has its name on disk there.",
   },
 ];

@@ -1,9 +1,5 @@
 import type { KnownDifference } from './known-difference.js';
 
-const TOKENS =
-  'The token is in the metadata of its operation. A client restricted to the default project could use it to become an ' +
-  'administrator, so ours shows these operations to unrestricted clients only.';
-
 const LOGGING = 'Whether a daemon logs a line during the exchange depends on timing.';
 
 /** The server itself, who may call it, certificates and events. */
@@ -33,7 +29,7 @@ export const SERVER: readonly KnownDifference[] = [
     at: 'outcome',
     ours: '"501 not implemented"',
     stock: '"200"',
-    reason: '6.0 lists its versions whatever the method; ours on GET and HEAD, which is what clients send.',
+    reason: 'Incus lists its versions whatever the method; ours on GET and HEAD, which is what clients send.',
   },
   {
     exchange: 'server: PATCH /1.0 {"config":{"*',
@@ -54,7 +50,7 @@ export const SERVER: readonly KnownDifference[] = [
     at: 'outcome',
     ours: '"400 *Not an IP address*',
     stock: '"200"',
-    reason: 'The value is not an address. 6.0 stores it and trusts no proxy.',
+    reason: 'The value is not an address. Incus stores it and trusts no proxy.',
   },
   {
     exchange: '*: GET *metadata*',
@@ -62,31 +58,11 @@ export const SERVER: readonly KnownDifference[] = [
     reason: 'Each server describes its own keys.',
   },
   {
-    exchange: 'server: GET /1.0/metrics',
-    at: 'body',
-    reason: 'Ours adds metrics. 6.0 drops some of its own whenever it measures the instances again.',
-  },
-  { exchange: 'server: GET /1.0/metrics', at: 'headers.content-length', reason: 'The bodies have different content.' },
-  {
-    exchange: 'server: GET /%31.0',
-    at: 'outcome',
-    ours: '"200"',
-    stock: '"404 not found"',
-    reason: '%31 is the digit 1 (RFC 3986, section 2.3): the path is that of the API. Rights are decided on the decoded path.',
-  },
-  {
     exchange: 'callers: POST /1.0/images {} (tls)',
     at: 'outcome',
     ours: '"400 Invalid images JSON"',
     stock: '"\\"socket hang up\\""',
-    reason: '6.0 crashes in the handler and drops the connection.',
-  },
-  {
-    exchange: 'callers: GET metrics (*',
-    at: 'body.error',
-    ours: '"not authorized"',
-    stock: '"Failed to extract request details: *',
-    reason: 'The same refusal; the text of 6.0 is about its own internals.',
+    reason: 'Incus crashes in the handler and drops the connection.',
   },
   {
     exchange: 'certificates: POST /1.0/certificates {"type":"server",*',
@@ -105,14 +81,34 @@ export const SERVER: readonly KnownDifference[] = [
     at: '*',
     reason: 'A client restricted to some projects sees only its own certificate, because the others contain names and projects.',
   },
-  {
-    exchange: 'certificates: GET /1.0/operations?all-projects=true (stranger)',
-    at: 'body.metadata.running',
-    ours: 'absent',
-    stock: '["/1.0/operations/<uuid 1>"]',
-    reason: TOKENS,
-  },
-  { exchange: 'certificates: GET ${op} (stranger)', at: 'outcome', ours: '"404 Operation not found"', stock: '"200"', reason: TOKENS },
   { exchange: 'events: upgrade websocket /1.0/events', at: 'received.order', stock: '["logging",*', reason: LOGGING, comesAndGoes: true },
   { exchange: 'events: upgrade websocket /1.0/events', at: 'received.logging', ours: 'absent', reason: LOGGING, comesAndGoes: true },
+  {
+    exchange: 'server: GET /1.0/metrics',
+    at: 'outcome',
+    ours: '"200"',
+    stock: '"404 Failed loading storage pools*',
+    reason: 'Incus has no metrics until it has a pool.',
+  },
+  { exchange: 'server: GET /os/1.0', at: '*', reason: 'The routes of IncusOS do not exist here.' },
+  {
+    exchange: 'server: upgrade websocket /1.0/events',
+    at: 'outcome',
+    ours: '"101"',
+    stock: '"403 "',
+    reason: 'On the Unix socket, which no browser reaches, ours does not check the origin.',
+  },
+  { exchange: 'callers: * /internal/sql*(tls)', at: '*', reason: 'Ours answers `/internal` on the Unix socket only.' },
+  {
+    exchange: 'certificates: GET /1.0 *',
+    at: 'headers.etag',
+    ours: '"<present>"',
+    stock: 'absent',
+    reason: 'Ours also sends an ETag with the public part of `/1.0`.',
+  },
+  {
+    exchange: 'certificates: GET ${op} (stranger)',
+    at: '*',
+    reason: 'A restricted client does not learn whether the operation of a token exists.',
+  },
 ];

@@ -34,7 +34,13 @@ export class TenantClient {
     const operation = /[0-9a-f-]{36}/.exec(first.operation ?? '')?.[0];
     if (operation === undefined) return { error: first.error ?? '', metadata: first.metadata, text: JSON.stringify(first), operation };
     const last = await this.send(address, { method: 'GET', path: `operations/${operation}/wait?timeout=120` });
-    return { error: last.error ?? '', metadata: last.metadata, text: JSON.stringify([first, last]), operation };
+    const isRunning = (last.metadata as { status?: string } | null | undefined)?.status === 'Running';
+    return {
+      error: isRunning ? 'The operation did not end' : (last.error ?? ''),
+      metadata: last.metadata,
+      text: JSON.stringify([first, last]),
+      operation,
+    };
   }
 
   close(): void {

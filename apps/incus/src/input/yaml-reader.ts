@@ -20,7 +20,6 @@ const ZERO_TIME = '0001-01-01T00:00:00Z';
 const ALSO_SHOWN: Readonly<Partial<Record<ShapeName, readonly string[]>>> = {
   Image: ['locations'],
   Instance: ['backups', 'snapshots', 'state'],
-  InstanceSnapshot: ['description'],
   StorageBucket: ['backups', 'keys'],
   StorageVolume: ['backups', 'snapshots', 'state'],
   // `storage volume show` prints a snapshot as a volume.

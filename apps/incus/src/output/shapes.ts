@@ -1,5 +1,5 @@
 /**
- * Fields of every object of the contract at 6.0.4, and later ones that commands use, in the order stock clients print them: clients decode a reply into
+ * Fields of every object of Incus 6.0.4, and later ones that commands use, in the order stock clients print them: clients decode a reply into
  * such a record and print the record, so fields they do not know are dropped and missing ones appear empty.
  *
  * One field is `name:type`, or `name=yaml name:type`. Types: s text, b bool, i integer, f float, t time, any,
@@ -103,7 +103,7 @@ export const SHAPES = {
   InstanceSnapshotPost: 'name:s migration:b target:*InstancePostTarget live:b?',
   InstanceSnapshotPut: 'expires_at:t',
   InstanceSnapshot:
-    '<InstanceSnapshotPut> architecture:s config:{}s created_at:t devices:{}{}s ephemeral:b expanded_config:{}s? expanded_devices:{}{}s? last_used_at:t name:s profiles:[]s stateful:b size:i',
+    '<InstanceSnapshotPut> architecture:s config:{}s created_at:t description:s? devices:{}{}s ephemeral:b expanded_config:{}s? expanded_devices:{}{}s? last_used_at:t name:s profiles:[]s stateful:b size:i',
   InstanceStatePut: 'action:s timeout:i force:b stateful:b',
   InstanceState:
     'status:s status_code:i disk:{}InstanceStateDisk memory:InstanceStateMemory network:{}InstanceStateNetwork pid:i processes:i cpu:InstanceStateCPU started_at:t os_info:*InstanceStateOSInfo x_health:*InstanceHealth?',

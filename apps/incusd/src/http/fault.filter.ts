@@ -40,9 +40,9 @@ export function answerFor(error: unknown, member?: string): Answer {
 
 const HTML: Readonly<Record<string, string>> = { '<': '\\u003c', '>': '\\u003e', '&': '\\u0026' };
 
-/** Error bodies escape HTML and end with an empty line, success bodies do neither: so Incus has it. */
+/** Error bodies escape HTML, and success bodies do not, as in Incus. */
 export const errorBody = (status: number, message: string): Buffer =>
-  Buffer.from(`${JSON.stringify(errorEnvelope(status, message)).replace(/[<>&]/g, (c) => HTML[c] ?? c)}\n\n`);
+  Buffer.from(`${JSON.stringify(errorEnvelope(status, message)).replace(/[<>&]/g, (c) => HTML[c] ?? c)}\n`);
 
 export function sendError(reply: FastifyReply, status: number, message: string): void {
   void reply

@@ -1,11 +1,10 @@
 import { Controller, Delete, Get, Inject } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { Fault } from '@incus/base/fault.js';
-import { syncEnvelope } from '@incus/api/values/envelope.js';
+import { errorEnvelope, syncEnvelope } from '@incus/api/values/envelope.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { type Caller, isTrusted } from '../access/caller.js';
 import { clock } from '../clock.js';
-import { errorBody } from '../http/fault.filter.js';
 import { hijacked, type Reply, sync } from '../http/reply.js';
 import { CallerOf, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
 import { type FailureAnswer, failureAnswerOf } from './failure-answer.js';
@@ -82,21 +81,23 @@ export class OperationsController {
     });
   }
 
-  private async awaited(caller: Caller, id: string, secret: string): Promise<{ done: Promise<void>; body: () => Buffer | string }> {
+  private async awaited(caller: Caller, id: string, secret: string): Promise<{ done: Promise<void>; body: () => string }> {
     const earlier = this.operations.has(id) ? undefined : await this.history.beforeRestart(caller, id, secret);
     if (earlier !== undefined) return { done: Promise.resolve(), body: () => outcomeOf(earlier.operation, earlier.failure) };
     const operation = isTrusted(caller) ? this.operations.find(caller, id) : this.operations.withSecret(id, secret);
     const shown = (): OperationRecord => (isTrusted(caller) ? this.operations.render(caller, operation) : operation.render());
-    return {
-      done: operation.done,
-      body: () => (operation.isFinal ? outcomeOf(shown(), failureAnswerOf(operation)) : errorBody(500, 'context deadline exceeded')),
-    };
+    return { done: operation.done, body: () => outcomeOf(shown(), operation.isFinal ? failureAnswerOf(operation) : undefined) };
   }
 }
 
-/** The code of a failure is in the body only: the status line left long ago. */
-const outcomeOf = (shown: OperationRecord, failure: FailureAnswer | undefined): Buffer | string =>
-  failure === undefined ? `${JSON.stringify(syncEnvelope(shown))}\n` : errorBody(failure.status, failure.message);
+/**
+ * The code of a failure is in the body only: the status line left long ago. Clients of Incus 6.0 read a failure from `error`, and those
+ * of 7.0 from the operation, so the reply has both.
+ */
+function outcomeOf(shown: OperationRecord, failure: FailureAnswer | undefined): string {
+  const envelope = failure === undefined ? syncEnvelope(shown) : { ...errorEnvelope(failure.status, failure.message), metadata: shown };
+  return `${JSON.stringify(envelope)}\n`;
+}
 
 /** Node's timers know no longer time, in milliseconds; what is longer ends at once with them. */
 const TIMER_MS_MAX = 2 ** 31 - 1;

@@ -24,6 +24,8 @@ export interface InstanceSnapshot extends InstanceSnapshotPut {
   architecture: string;
   config: ConfigMap;
   created_at: string;
+  /** That of the instance when the snapshot was taken. */
+  description: string;
   devices: DevicesMap;
   ephemeral: boolean;
   expanded_config?: ConfigMap;

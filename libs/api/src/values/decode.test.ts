@@ -40,7 +40,7 @@ describe('decode reads bodies as the contract does', () => {
     [InstancesPostSchema, { name: 5 }, 'Invalid value for "name": expected a string, got a number'],
     [InstancesPostSchema, [], 'Invalid request body: expected an object, got an array'],
     [InstancesPostSchema, 'x', 'Invalid request body: expected an object, got a string'],
-    [InstancesPostSchema, { config: { 'limits.cpu': 2 } }, 'Invalid value for "config.limits.cpu": expected a string, got a number'],
+    [InstancesPostSchema, { config: { 'limits.cpu': 2 ** 53 } }, 'Invalid value for "config.limits.cpu": expected a string, got a number'],
     [InstancesPostSchema, { config: ['a'] }, 'Invalid value for "config": expected an object, got an array'],
     [InstancesPostSchema, { devices: { root: 'x' } }, 'Invalid value for "devices.root": expected an object, got a string'],
     [InstancesPostSchema, { source: 'x' }, 'Invalid value for "source": expected an object, got a string'],
@@ -73,4 +73,9 @@ describe('decode reads bodies as the contract does', () => {
     });
     expect(decode(InstancePutPatchSchema, {})).toEqual({});
   });
+});
+
+test('numbers and booleans in keys and device options become text', () => {
+  const post = decode(InstancesPostSchema, { config: { a: 2, b: true, c: 0.5 }, devices: { root: { 'boot.priority': 1 } } });
+  expect([post.config, post.devices]).toEqual([{ a: '2', b: 'true', c: '0.5' }, { root: { 'boot.priority': '1' } }]);
 });

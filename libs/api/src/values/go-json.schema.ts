@@ -61,10 +61,12 @@ export const nullableList = <T>(element: z.ZodType<T>): z.ZodType<T[] | null> =>
 export const texts = list(text);
 export const nullableTexts = nullableList(text);
 
-/** Text by key. A bool or number as value is an error: 6.0 takes only strings over JSON. */
+/** The value of a key or device option, which may be written as a number or a boolean. Rounded integers are refused. */
+const setting = anything((value) => (typeof value === 'boolean' || isExact(value) ? String(value) : value)).pipe(text as z.ZodType<string>);
+
 export const textMap: z.ZodType<Record<string, string>> = mapOf(text);
-export const configMap: z.ZodType<ConfigMap> = textMap;
-export const devicesMap: z.ZodType<DevicesMap> = mapOf(textMap);
+export const configMap: z.ZodType<ConfigMap> = mapOf(setting);
+export const devicesMap: z.ZodType<DevicesMap> = mapOf(configMap);
 export const nullableConfigMap: z.ZodType<ConfigMap | null> = orNull(configMap);
 export const nullableDevicesMap: z.ZodType<DevicesMap | null> = orNull(devicesMap);
 
@@ -168,7 +170,11 @@ function orNull<T>(schema: z.ZodType<T>): z.ZodType<T | null> {
 }
 
 /** Accepts any input, also none at all, and rewrites it before the real schema sees it. */
-const anything = (rewrite: (value: unknown) => unknown): z.ZodType<unknown> => z.unknown().optional().transform(rewrite);
+function anything(rewrite: (value: unknown) => unknown): z.ZodType<unknown> {
+  return z.unknown().optional().transform(rewrite);
+}
+
+const isExact = (value: unknown): value is number => typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER;
 
 /** Renames keys that match a field only when case is ignored. An exact match wins. */
 function withContractKeys(value: unknown, shape: object): unknown {

@@ -70,19 +70,25 @@ export class ExecService {
       secrets: secretsOf(request),
       connect: (secret, accept) => sockets.connect(secret, accept),
       onlyForItsCaller: true,
+      cancellable: true,
+      outlastsDrain: true,
       // A short command may finish before the client has connected the optional socket.
       welcomesLate: (secret) => sockets.isAwaited(secret),
       run: async (operation, signal) => {
-        const pings: (() => void)[] = [];
+        const stops: (() => void)[] = [];
         try {
           await sockets.wait(required, signal);
           const session = await this.open(caller, instance, { ...request, stdoutSocket: sockets.get('1') });
-          for (const name of names) sockets.whenConnected(name, (socket) => void pings.push(keepAlive(socket)));
+          const kill = (): void => session.signal(SIGKILL);
+          if (signal.aborted) kill();
+          signal.addEventListener('abort', kill);
+          stops.push(() => signal.removeEventListener('abort', kill));
+          for (const name of names) sockets.whenConnected(name, (socket) => void stops.push(keepAlive(socket)));
           sockets.whenConnected('control', (socket) => control(socket, session));
           const status = post.interactive ? await runInteractive(session, sockets) : await runStreams(session, sockets);
           this.finish(operation, status, {});
         } finally {
-          for (const stop of pings) stop();
+          for (const stop of stops) stop();
           sockets.closeAll();
         }
       },

@@ -23,6 +23,7 @@ export function renderSnapshot(
     architecture: architectureOf(instance.architecture),
     config: snapshot.config,
     created_at: snapshot.createdAt,
+    description: snapshot.description,
     devices: snapshot.devices,
     ephemeral: false,
     expanded_config: expanded.config,

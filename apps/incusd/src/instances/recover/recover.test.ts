@@ -233,7 +233,7 @@ describe('recovery', () => {
     await lose('instances', 'storage_pools');
     const unknown = { pools: [{ name: 'pool', driver: 'dir', config: { source: place() } }] };
     expect((await validate(unknown)).UnknownVolumes).toHaveLength(1);
-    expect(await slice.ok('GET', '/1.0/storage-pools')).toBeNull();
+    expect(await slice.ok('GET', '/1.0/storage-pools')).toEqual([]);
     await recover(unknown);
     expect(await slice.ok('GET', '/1.0/storage-pools/pool')).toMatchObject({ driver: 'dir', config: { 'user.kept': 'yes' } });
     await slice.ok('GET', '/1.0/instances/c/snapshots/s0');

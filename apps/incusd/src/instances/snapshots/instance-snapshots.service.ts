@@ -73,6 +73,7 @@ export class InstanceSnapshotsService {
     const instance = await this.store.read((view) => {
       const found = getInstance(view, caller.project, instanceName);
       requireAllowed(view, found.project, 'snapshot');
+      if (findInstanceSnapshot(view, found.id, post.name) !== undefined) throw this.kind.nameTaken(found, post.name, 'take');
       return found;
     });
     const { name, expires_at: expiresAt, stateful } = post;

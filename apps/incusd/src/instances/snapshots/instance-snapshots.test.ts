@@ -114,7 +114,10 @@ describe('a snapshot', () => {
   test('is refused if its name is taken, or if it is stateful for a container', async () => {
     await take({ name: 'x' });
     const outcome = async (post: object): Promise<string> => slice.outcome(await slice.ask('POST', `${C1}/snapshots`, post));
-    expect(await outcome({ name: 'x' })).toBe('Snapshot "c1/x" already exists');
+    expect(await slice.ask('POST', `${C1}/snapshots`, { name: 'x' })).toMatchObject({
+      status: 409,
+      error: 'Snapshot "c1/x" already exists',
+    });
     expect(await outcome({ stateful: true })).toContain('Stateful snapshots require');
     expect((await slice.ask('POST', '/1.0/instances/nope/snapshots', {})).error).toBe(
       'Failed to fetch instance "nope" in project "default": Instance not found',

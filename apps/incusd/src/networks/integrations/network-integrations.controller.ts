@@ -72,7 +72,7 @@ export class NetworkIntegrationsController {
     @Json(NetworkIntegrationPostSchema) post: NetworkIntegrationPost,
   ): Promise<Reply> {
     await this.integrations.rename(caller, name, post.name);
-    return sync();
+    return created(urlOf(post.name));
   }
 
   @Delete(':name')

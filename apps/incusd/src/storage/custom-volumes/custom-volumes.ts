@@ -16,7 +16,7 @@ import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import type { UsablePool } from '../core/usable-pool.js';
-import { diskName, type NamedVolume, projectOfVolume, volumeType } from '../core/volume-names.js';
+import { addressOf, type NamedVolume, projectOfVolume, volumeType } from '../core/volume-names.js';
 
 /** Helpers for creating, finding and removing custom volumes. */
 
@@ -55,13 +55,12 @@ export async function removeWithSnapshots({ driver, spec }: UsablePool, volume: 
   await driver.volumes.delete(spec, volume);
 }
 
-/** Events use the volume's name on disk, as in Incus. */
 export function volumeEvent(
   caller: Caller | undefined,
   action: string,
   volume: Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'>,
   context?: Readonly<Record<string, unknown>>,
 ): AnnouncedEvent {
-  const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume)];
+  const path = addressOf(volume);
   return lifecycleEvent(caller, { action, path, project: volume.project, ...(context === undefined ? {} : { context }) });
 }

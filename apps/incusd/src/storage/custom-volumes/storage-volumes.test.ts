@@ -38,7 +38,7 @@ describe('a new volume', () => {
       project: 'default',
     });
     expect(onDisk('default_v1')).toBe(true);
-    expect(slice.actions()).toContain('storage-volume-created /1.0/storage-pools/pool/volumes/custom/default_v1');
+    expect(slice.actions()).toContain('storage-volume-created /1.0/storage-pools/pool/volumes/custom/v1');
     expect(await slice.ok('GET', `${BASE}/custom/v1/state`)).toEqual({ usage: null });
   });
 
@@ -134,7 +134,7 @@ test('changes are checked and announced', async () => {
   expect(await get('changing')).toMatchObject({ config: { size: '2GiB' }, description: 'bigger' });
   expect((await slice.ask('PUT', `${BASE}/custom/changing`, { config: { size: 'huge' } })).status).toBe(400);
   expect((await slice.ask('PUT', `${BASE}/custom/changing`, { restore: 'snap0' })).status).toBe(404);
-  expect(slice.actions()).toContain('storage-volume-updated /1.0/storage-pools/pool/volumes/custom/default_changing');
+  expect(slice.actions()).toContain('storage-volume-updated /1.0/storage-pools/pool/volumes/custom/changing');
 });
 
 test('the error for a missing volume names it', async () => {

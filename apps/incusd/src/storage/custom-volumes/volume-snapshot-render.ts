@@ -6,7 +6,7 @@ import type { AnnouncedEvent } from '@incus/db/store/store.js';
 import type { SnapshotRef } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../../access/caller.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
-import { diskName, refOf } from '../core/volume-names.js';
+import { addressOf, refOf } from '../core/volume-names.js';
 
 /** A snapshot asked for by itself. */
 export const renderVolumeSnapshot = (volume: StorageVolumeRecord, snapshot: StorageVolumeSnapshotRecord): StorageVolumeSnapshot => ({
@@ -48,7 +48,6 @@ export const snapshotRef = (volume: Pick<VolumeKey, 'project' | 'type' | 'name'>
   snapshot,
 });
 
-/** Events use the volume's name on disk, as in Incus. */
 export function volumeSnapshotEvent(
   caller: Caller | undefined,
   action: string,
@@ -56,6 +55,6 @@ export function volumeSnapshotEvent(
   snapshot: string,
   context: Readonly<Record<string, unknown>> = {},
 ): AnnouncedEvent {
-  const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume), 'snapshots', snapshot];
+  const path = [...addressOf(volume), 'snapshots', snapshot];
   return lifecycleEvent(caller, { action, path, project: volume.project, context });
 }

@@ -18,11 +18,9 @@ const targetOf = (query: URLSearchParams): string => query.get('target') ?? '';
 export class StoragePoolsController {
   constructor(@Inject(StoragePoolsService) private readonly pools: StoragePoolsService) {}
 
-  /** Incus returns `null` instead of an empty list. */
   @Get()
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery): Promise<Reply> {
     const pools = filtered(await this.pools.list(caller), query.filter);
-    if (pools.length === 0) return sync(null);
     return sync(query.recursion > 0 ? pools : pools.map((pool) => poolLink(pool.name)));
   }
 

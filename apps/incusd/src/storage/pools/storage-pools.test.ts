@@ -74,11 +74,11 @@ describe('a new pool', () => {
   });
 });
 
-test('a server without pools lists null, as Incus does', async () => {
-  expect(await slice.ok('GET', '/1.0/storage-pools')).toBeNull();
+test('a server without pools lists none', async () => {
+  expect(await slice.ok('GET', '/1.0/storage-pools')).toEqual([]);
   await create('one');
   expect(await slice.ok('GET', '/1.0/storage-pools')).toEqual(['/1.0/storage-pools/one']);
-  expect(await slice.ok('GET', '/1.0/storage-pools?filter=name%20eq%20two')).toBeNull();
+  expect(await slice.ok('GET', '/1.0/storage-pools?filter=name%20eq%20two')).toEqual([]);
   expect(await slice.ok('GET', '/1.0/storage-pools/one/buckets?recursion=1')).toEqual([]);
 });
 

@@ -27,7 +27,7 @@ import { requireAllowed } from '../core/restrictions.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { findVolume } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { addressOf, diskName, type NamedVolume, projectOfVolume, requireCustom } from '../core/volume-names.js';
+import { addressOf, type NamedVolume, projectOfVolume, requireCustom } from '../core/volume-names.js';
 import { isUsedByRunning } from '../core/volume-users.js';
 import { VolumeSnapshotKind } from './volume-snapshot-kind.js';
 import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
@@ -125,7 +125,6 @@ export class VolumeSnapshotsService {
       const expiresAt = volume.type === 'custom' ? expiryOf(put.expires_at) : snapshot.expiresAt;
       if (expiresAt !== undefined) refuseInstanceSnapshot(tx, volume, name, 'An expiry of snapshots is');
       await updateVolumeSnapshot(tx, snapshot.id, { description: put.description, expiresAt });
-      // Unlike the other events about snapshots this one has the volume's name as the user knows it.
       const path = [...addressOf(volume), 'snapshots', name];
       tx.emit(lifecycleEvent(caller, { action: 'storage-volume-snapshot-updated', path, project: volume.project }));
     });
@@ -141,7 +140,7 @@ export class VolumeSnapshotsService {
       await this.store.read((view) => requireRestorable(view, volume, name));
       const apply = (): Promise<void> => driver.snapshots.restore(spec, snapshotRef(volume, name), caller.signal);
       const rows = async (tx: Tx): Promise<void> => {
-        const path = ['storage-pools', volume.pool, 'volumes', volume.type, diskName(volume)];
+        const path = addressOf(volume);
         tx.emit(lifecycleEvent(caller, { action: 'storage-volume-restored', path, project: volume.project, context: { snapshot: name } }));
       };
       await this.changes.runFor({ kind: 'volume', action: 'restore', object: volume, caller }, [

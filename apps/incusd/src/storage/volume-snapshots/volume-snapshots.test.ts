@@ -43,7 +43,7 @@ describe('a snapshot', () => {
     expect(Date.parse(first.expires_at ?? '') - Date.parse(first.created_at)).toBeGreaterThan(23 * 3600 * 1000);
     const second: StorageVolumeSnapshot = await slice.ok('GET', `${snapshotsOf('v1')}/own`);
     expect(second.expires_at).toBe('2100-01-01T10:00:00-05:00');
-    expect(slice.actions()).toContain('storage-volume-snapshot-created /1.0/storage-pools/pool/volumes/custom/default_v1/snapshots/own');
+    expect(slice.actions()).toContain('storage-volume-snapshot-created /1.0/storage-pools/pool/volumes/custom/v1/snapshots/own');
   });
 
   test('is listed among the volumes', async () => {
@@ -111,7 +111,7 @@ test('restoring brings the content back and leaves the configuration alone unles
   await slice.ok('PUT', `${BASE}/r`, { restore: 'snap0' });
   expect(readFileSync(contentPath('r', 'file'), 'utf8')).toBe('before');
   expect(((await slice.ok('GET', `${BASE}/r`)) as StorageVolume).config).toEqual({ 'user.a': '2' });
-  expect(slice.actions()).toContain('storage-volume-restored /1.0/storage-pools/pool/volumes/custom/default_r');
+  expect(slice.actions()).toContain('storage-volume-restored /1.0/storage-pools/pool/volumes/custom/r');
   await slice.ok('PUT', `${BASE}/r`, { restore: 'snap0', config: { 'user.a': '3' } });
   expect(((await slice.ok('GET', `${BASE}/r`)) as StorageVolume).config).toEqual({ 'user.a': '3' });
 });

@@ -62,6 +62,7 @@ const SNAPSHOT = {
   architecture: 'x86_64',
   config: { 'user.a': 'b' },
   created_at: '2026-01-01T00:00:00Z',
+  description: '',
   devices: {},
   ephemeral: false,
   expanded_config: {},

@@ -45,7 +45,7 @@ async function begin(more: object = {}): Promise<Begun> {
 }
 
 async function outcome(id: string): Promise<string> {
-  const answer = await slice.ask('GET', `/1.0/operations/${id}/wait?timeout=20`);
+  const answer = await slice.ask('GET', `/1.0/operations/${id}/wait`);
   return answer.error === '' ? ((answer.metadata as { err: string }).err ?? '') : answer.error;
 }
 
