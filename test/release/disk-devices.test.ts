@@ -73,6 +73,8 @@ test('a user of the host cannot reach a volume in which a container has put a se
   // The second directory has the volume during a start.
   for (const path of [volume('tools'), join(incus.daemon.dir, 'devices/c')])
     expect(() => execFileSync('stat', [`${path}/.`], { uid: 65_534, gid: 65_534, stdio: 'pipe' })).toThrow('Permission denied');
+  // The container's root can be a user of the host, and must not write where the daemon does.
+  expect(statSync(join(incus.daemon.dir, 'devices/c'))).toMatchObject({ uid: 0, mode: 0o40710 });
   expect(readFileSync('/proc/self/mountinfo', 'utf8')).not.toContain(join(incus.daemon.dir, 'devices'));
 });
 

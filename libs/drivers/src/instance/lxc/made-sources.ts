@@ -22,13 +22,16 @@ export class MadeSources {
     private readonly sidecarPath: string,
   ) {}
 
-  /** Call before {@link make}: a staged directory may be private, so only the container's root may pass to it. */
+  /**
+   * Call before {@link make}: a staged directory may be private, so only the group of the container's root may pass to it. That root
+   * must not own the directory: `raw.idmap` can make it a user of the host, who could put links where the daemon writes.
+   */
   async protect({ key, idmap, mounts }: Pick<ContainerSpec, 'key' | 'idmap' | 'mounts'>): Promise<void> {
     if (!mounts.some(({ made }) => made?.kind === 'part')) return;
-    const [directory, { uid, gid }] = [join(this.devicesDir, key), rootOf(idmap)];
+    const directory = join(this.devicesDir, key);
     await mkdir(directory, { recursive: true, mode: 0o711 });
-    await chown(directory, uid, gid);
-    await chmod(directory, 0o700);
+    await chown(directory, 0, rootOf(idmap).gid);
+    await chmod(directory, 0o710);
   }
 
   /** Before the mount. */
