@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { HEALTH_CHECK_RULES, healthCheckOf } from './health-check.js';
+import { isSecretInstanceKey } from './instance-config-keys.js';
 
 test.each([
   ['command', 'curl -f localhost', true],
@@ -46,4 +47,8 @@ test("the instance's keys override those of its image one by one, and invalid on
   expect(healthCheckOf(image)).toMatchObject({ probes: [{ command: ['up'] }], retries: 5, intervalMs: 30_000 });
   expect(healthCheckOf({ ...image, 'healthcheck.retries': '1' })).toMatchObject({ probes: [{ command: ['up'] }], retries: 1 });
   expect(healthCheckOf({ ...image, 'healthcheck.disabled': 'true' })).toBeUndefined();
+});
+
+test("the command of the image's check is as secret as the instance's own", () => {
+  expect(['healthcheck.command', 'image.oci.healthcheck.command', 'image.os'].map(isSecretInstanceKey)).toEqual([true, true, false]);
 });

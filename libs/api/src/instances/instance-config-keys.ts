@@ -26,7 +26,7 @@ import {
   oneOf,
   optional,
 } from '../values/value-checks.js';
-import { HEALTH_CHECK_RULES } from './health-check.js';
+import { HEALTH_CHECK_RULES, IMAGE_CHECK_PREFIX } from './health-check.js';
 import { replicationIntervalError, replicationMaxAgeError, replicationMembersError } from './replication-config.js';
 import { credentialError, isSystemdCredentialKey } from './systemd-credentials.js';
 import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
@@ -391,6 +391,7 @@ export function instanceConfigKey(key: string): InstanceConfigKey | undefined {
   // The older names of `cloud-init.*`.
   if (/^user\.(network-config|user-data|vendor-data)$/.test(key)) return any(secret(anything), { isLive: true });
   if (key.startsWith('user.')) return any(freeForm(anything), { isLive: true });
+  if (key === `${IMAGE_CHECK_PREFIX}healthcheck.command`) return any(secret(anything));
   if (key.startsWith('image.')) return any(safe(anything));
   if (key.startsWith(PROCESS_LIMIT)) {
     const rule = ruleIn(PROCESS_LIMIT_RULES, key.slice(PROCESS_LIMIT.length));
