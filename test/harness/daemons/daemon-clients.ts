@@ -205,7 +205,8 @@ export class DaemonClients {
       operation.ended = 'success';
       return ended;
     }
-    if (!/cannot be reached|deadline|not found|no leader|reachable/i.test(ended.answer.error)) operation.ended = 'failure';
+    const isRunning = ended.answer.error === '' && code !== undefined && code < 200;
+    if (!isRunning && !/cannot be reached|deadline|not found|no leader|reachable/i.test(ended.answer.error)) operation.ended = 'failure';
     return { outcome: 'unknown', answer: ended.answer };
   }
 

@@ -138,7 +138,9 @@ export class DaemonGroup {
     const asked = await api.call('PUT', '/1.0/cluster', { body, timeoutMs });
     if (asked.status !== 202) return asked.error === '' ? undefined : asked.error;
     const ended = await api.call('GET', `/1.0/operations/${asked.operation}/wait?timeout=${Math.round(timeoutMs / 1000)}`, { timeoutMs });
-    return ended.error === '' ? undefined : ended.error;
+    if (ended.error !== '') return ended.error;
+    // A wait that times out returns the running operation.
+    return (ended.metadata as { readonly status_code: number }).status_code === 200 ? undefined : 'The join did not end in time';
   }
 
   clusterCertificate(): string {
