@@ -29,6 +29,11 @@ export class SftpError extends Error {
   ) {
     super(wordsFor(code, detail));
   }
+
+  /** After a change of owner: the instance has no such ID. */
+  get isUnmappedOwner(): boolean {
+    return /invalid argument|value too large/.test(this.detail);
+  }
 }
 
 function wordsFor(code: number, detail: string): string {

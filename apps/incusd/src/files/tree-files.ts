@@ -239,7 +239,7 @@ async function own(client: SftpClient, path: string, wanted: Ownership, remove: 
   try {
     await client.setStat(path, ownerOf(wanted));
   } catch (error) {
-    if (!(error instanceof SftpError) || !/invalid argument|value too large/.test(error.detail)) throw error;
+    if (!(error instanceof SftpError) || !error.isUnmappedOwner) throw error;
     await remove();
     throw new Fault('invalid', `The owner ${wanted.uid ?? 0}:${wanted.gid ?? 0} is outside the ID map of the instance`);
   }

@@ -102,7 +102,7 @@ async function changeOwner(sftp: SftpClient, path: string, uid: number, gid: num
     await sftp.setStat(path, { uid, gid });
     return true;
   } catch (error) {
-    if (error instanceof SftpError && /invalid argument|value too large/.test(error.detail)) return false;
+    if (error instanceof SftpError && error.isUnmappedOwner) return false;
     throw error;
   }
 }

@@ -30,9 +30,6 @@ const list = command({
   short: 'List storage buckets',
   long: `List storage buckets
 
-A filter is <key>=<value>, such as config.user.team=web, or the beginning of a
-name, or a regular expression for it.
-
 ${FILTER_HELP}
 
 Default column layout: nd, with L in clusters and e for all projects
