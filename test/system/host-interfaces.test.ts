@@ -112,6 +112,7 @@ test('an interface that the host uses is not passed through, and a small MTU of 
     ip(`link set ${upper} master ${bridge}`);
     expect(fails(...add, 'nictype=physical', `parent=${upper}`)).toContain(`"${upper}" is a port of "${bridge}"`);
     ip(`link set ${upper} nomaster`);
+    expect(fails(...add, 'nictype=physical', 'parent=lo')).toContain('"lo" has the address 127.0.0.1');
 
     const mtus = (): string[] => [readFileSync(`/sys/class/net/${bridge}/mtu`, 'utf8'), inside('c1', 'cat /sys/class/net/lan/mtu')];
     ok(...add, 'nictype=bridged', `parent=${bridge}`, 'name=lan', 'mtu=1300');

@@ -20,7 +20,7 @@ async function useOf(name: string, tree: SysTree): Promise<string | undefined> {
   const master = await tree.target(`/sys/class/net/${name}/master`);
   if (master !== undefined) return `${quote(name)} is a port of ${quote(master)}`;
   const link = (await ipShow([`addr show dev ${name}`]))[0]?.[0] as IpLink | undefined;
-  const address = link?.addr_info?.find(({ scope }) => scope === 'global')?.local;
+  const address = link?.addr_info?.find(({ scope }) => scope !== 'link')?.local;
   if (address !== undefined) return `${quote(name)} has the address ${address}`;
   for (const upper of files.filter((file) => file.startsWith('upper_'))) {
     const use = await useOf(upper.slice('upper_'.length), tree);
