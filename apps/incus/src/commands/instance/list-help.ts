@@ -6,7 +6,7 @@ Fast column layout: nsacPt
 Filters narrow the list; an instance is shown when all of them match. A filter is one of:
   - the start of a name, or a regular expression for all of it ("web", ".*web.*01$")
   - <option>=<value> for an instance option. Its namespace may be abbreviated ("u.blah=abc" is
-    "user.blah=abc"). The value may be a regular expression, or a list with commas
+    "user.blah=abc"). The value may be a regular expression, or a list with commas. Case matters
   - <property>=<value>[,<value>...] with a property of the instance, such as:
       type          container or virtual-machine
       status        for example running
