@@ -121,7 +121,10 @@ export class Daemon {
   /** @param {readonly string[]} args */
   incus(args) {
     const environment = { ...this.environment, INCUS_DIR: this.dir, INCUS_CONF: join(this.dir, 'conf') };
-    return promisify(execFile)(this.client, args, { env: environment, maxBuffer: 1 << 28 });
+    const running = promisify(execFile)(this.client, args, { env: environment, maxBuffer: 1 << 28 });
+    // Commands that create something read its configuration from a pipe.
+    running.child.stdin?.end();
+    return running;
   }
 
   async addPool() {
