@@ -2,7 +2,9 @@
  * Bundles the compiled daemon to one file: it starts in half the time, for Node spends most of a start on opening
  * small files. Works on tsc's output because esbuild does not emit the decorator metadata injection needs.
  */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
+import { asAscii } from './ascii.mjs';
 import { bundledFiles, recordContents } from './contents.mjs';
 import { makeCodeCaches } from './daemon-caches.mjs';
 
@@ -86,6 +88,7 @@ for (const [entry, outfile] of Object.entries(ENTRIES)) {
   });
   files.push(...bundledFiles(result.metafile));
   for (const warning of result.warnings) console.warn(warning.text);
+  writeFileSync(outfile, asAscii(readFileSync(outfile, 'utf8')));
 }
 recordContents('daemon', files);
 await makeCodeCaches(dist);
