@@ -16,7 +16,9 @@ import { now, UsageMeter } from './usage-meter.js';
 import { historyKeyOf, type UsageStore, UsageStoreOf } from './usage-store.js';
 
 /** With more running instances, each is read only in every second round, in every third, and so on. */
-const PER_ROUND = 100;
+const PER_ROUND = 50;
+/** No instance waits more rounds than this. */
+const STRIDE_MAX = 18;
 /** A new instance is read in every round until it has rates. */
 const FIRST_READINGS = 2;
 
@@ -52,7 +54,7 @@ export class InstanceSampler {
 
   /** The number of rounds between two readings of one instance. */
   get stride(): number {
-    return Math.max(1, Math.ceil(this.runs.size / PER_ROUND));
+    return Math.min(STRIDE_MAX, Math.max(1, Math.ceil(this.runs.size / PER_ROUND)));
   }
 
   /** At the last reading of an instance that runs. */

@@ -14,6 +14,8 @@ const ROUND_MS = 10_000;
 /** Without running instances. The other rounds of an idle server have this pace, so the CPU wakes no more often. */
 const REST_MS = 20_000;
 const READINGS_PER_WRITE = 6;
+/** A crash loses no more rounds than this. */
+const ROUNDS_PER_WRITE_MAX = 24;
 /** The last free space belongs to the database. */
 const FREE_BYTES_MIN = 32 << 20;
 const STOP_PATIENCE_MS = 2_000;
@@ -81,7 +83,7 @@ export class UsageRecorder {
     this.schedule();
     if (performance.now() < this.flushDueMs || this.flushing !== undefined || this.stopped.signal.aborted) return;
     // Half a round early, or the round after the intended one would be taken.
-    this.flushDueMs = performance.now() + (READINGS_PER_WRITE * this.instances.stride - 0.5) * ROUND_MS;
+    this.flushDueMs = performance.now() + (Math.min(READINGS_PER_WRITE * this.instances.stride, ROUNDS_PER_WRITE_MAX) - 0.5) * ROUND_MS;
     this.flushing = this.flush().finally(() => (this.flushing = undefined));
   }
 }

@@ -4,7 +4,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstance, type InstanceRecord, listInstanceNames } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { removeRecording } from '@incus/drivers/instance/recorded-output.js';
@@ -49,10 +49,13 @@ export class InstanceLogs {
   /** Deletes what a failover, a crash or a rename by release 0.2.0 has left. The next instance of that name would get it. */
   async removeOrphans(): Promise<void> {
     const { logs } = this.settings.paths;
+    const keys = new Set(
+      this.store.readNow((view) => listInstanceNames(view, undefined)).map(({ project, name }) => instanceKey(project, name)),
+    );
     for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? []) {
       const at = entry.name.lastIndexOf('_');
       const isUsed = (): boolean => this.exists(at < 0 ? DEFAULT_PROJECT : entry.name.slice(0, at), entry.name.slice(at + 1));
-      if (!entry.isDirectory() || isUsed()) continue;
+      if (!entry.isDirectory() || keys.has(entry.name) || isUsed()) continue;
       const folder = join(logs, entry.name);
       const [names, stats] = await Promise.all([ifPresent(readdir(folder)), ifPresent(stat(folder))]);
       const isOld = stats !== undefined && clock.nowMs() - stats.mtimeMs > ARRIVAL_MS;

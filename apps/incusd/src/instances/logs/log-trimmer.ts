@@ -1,7 +1,9 @@
-import { open, readdir, stat } from 'node:fs/promises';
+import { readdirSync, statSync } from 'node:fs';
+import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
-import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { ifPresent, isMissing } from '@incus/drivers/host/files/if-present.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -14,7 +16,7 @@ export const TRIM_NOTICE = '[incus: earlier lines were removed, at the limit for
 
 /** Keeps the end of a log that is too long. It stays the same file, because its writer has it open and appends. */
 async function trim(path: string): Promise<void> {
-  const stats = await ifPresent(stat(path));
+  const stats = statSync(path, { throwIfNoEntry: false });
   if (stats?.isFile() !== true || stats.size <= LOG_BYTES_MAX) return;
   const handle = await open(path, 'a+');
   try {
@@ -23,6 +25,16 @@ async function trim(path: string): Promise<void> {
     await handle.writeFile(Buffer.concat([Buffer.from(TRIM_NOTICE), buffer.subarray(buffer.indexOf('\n') + 1, bytesRead)]));
   } finally {
     await handle.close();
+  }
+}
+
+/** Synchronous, like the check of sizes: with hundreds of instances the thread pool took a fifth of an idle daemon's CPU time. */
+function namesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory);
+  } catch (error) {
+    if (isMissing(error)) return [];
+    throw error;
   }
 }
 
@@ -52,12 +64,14 @@ export class LogTrimmer {
     const { logs, run } = this.settings.paths;
     await this.logs.removeOrphans();
     await this.trimIn(logs, /^dnsmasq\..*\.log$/);
-    for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? [])
+    for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? []) {
       if (entry.isDirectory()) for (const parent of [logs, run]) await this.trimIn(join(parent, entry.name), /\.log$/);
+      await turn();
+    }
   }
 
   private async trimIn(folder: string, pattern: RegExp): Promise<void> {
-    for (const name of (await ifPresent(readdir(folder))) ?? []) {
+    for (const name of namesIn(folder)) {
       if (!pattern.test(name)) continue;
       await trim(join(folder, name)).catch((error: unknown) => this.log.error({ err: error, folder, name }, 'could not trim a log'));
     }
