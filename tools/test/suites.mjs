@@ -131,7 +131,7 @@ export const SUITES = [
   forRelease('replication', 'replication', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
   forRelease('takeover', 'takeover-cluster.', TAKEOVER),
   forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),
-  variant('conformance-live', ['test/conformance/'], ['apps/incusd/', 'libs/api/'], 'stock daemon 7.0'),
+  variant('conformance-live', ['test/conformance/'], ['libs/api/', 'apps/incusd/src/http/'], 'stock daemon 7.0'),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
   {

@@ -103,7 +103,12 @@ test('a block that runs dry makes the work run again, with all keys distinct', a
 });
 
 /** TypeORM would name them in each insert, also on the previous schema, which lacks them. */
-const NEWER_COLUMNS = ['instances_backups.size', 'storage_volumes_backups.size', 'storage_buckets_backups.size'];
+const NEWER_COLUMNS = [
+  'instances_backups.size',
+  'storage_volumes_backups.size',
+  'storage_buckets_backups.size',
+  'networks_address_sets.spellings',
+];
 
 test('the mapped tables have exactly the columns of the schema', () => {
   const connection = Connection.open(join(folder, 'db.bin'), { readonly: true });
