@@ -25,7 +25,7 @@ export interface InstanceSnapshot extends InstanceSnapshotPut {
   config: ConfigMap;
   created_at: string;
   /** That of the instance when the snapshot was taken. */
-  description: string;
+  description?: string;
   devices: DevicesMap;
   ephemeral: boolean;
   expanded_config?: ConfigMap;
