@@ -70,11 +70,15 @@ export class JobClaims {
 
   /**
    * Runs `work` under the claim, and records how it ended. A cancelled run leaves no trace.
-   * @param isWanted Judges a scheduled job's state in the transaction that claims it. Without it, the job waits for a run that has begun.
+   * @param claim Its `isWanted` judges a scheduled job in the transaction that claims it. Any other job waits for a run that has begun.
    * @param work Returns what else to record.
    */
-  async run(job: Job, { signal, isWanted }: Claim, work: Work): Promise<void> {
-    while (!(await this.tryRun(job, { signal, isWanted }, work)) && isWanted === undefined) await this.clock.sleep(POLL_MS, signal);
+  async run(job: Job, claim: Claim, work: Work): Promise<void> {
+    const isScheduled = claim.isWanted !== undefined;
+    while (!(await this.tryRun(job, claim, work))) {
+      if (isScheduled) return;
+      await this.clock.sleep(POLL_MS, claim.signal);
+    }
   }
 
   /** @returns False if the job is running already, or is not wanted. */

@@ -55,7 +55,7 @@ export class InstanceLogs {
     for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? []) {
       const at = entry.name.lastIndexOf('_');
       const isUsed = (): boolean => this.exists(at < 0 ? DEFAULT_PROJECT : entry.name.slice(0, at), entry.name.slice(at + 1));
-      if (!entry.isDirectory() || keys.has(entry.name) || isUsed()) continue;
+      if (!entry.isDirectory() || keys.has(entry.name)) continue;
       const folder = join(logs, entry.name);
       const [names, stats] = await Promise.all([ifPresent(readdir(folder)), ifPresent(stat(folder))]);
       const isOld = stats !== undefined && clock.nowMs() - stats.mtimeMs > ARRIVAL_MS;

@@ -82,8 +82,7 @@ export class ImageCache {
       await this.follow(entry, nameOf(image));
       const unpacked = await this.ensure(entry, image, onProgress, signal);
       const used = entry.lock.shared(async () => (entry.path === undefined ? undefined : { result: await work(entry.path) }));
-      // The sync waits for the first use, which it would slow down.
-      if (unpacked !== undefined) this.inBackground(Promise.allSettled([used]).then(() => this.settle(entry, nameOf(image), unpacked)));
+      if (unpacked !== undefined) this.inBackground(this.persist(entry, nameOf(image), unpacked, used));
       const outcome = await used;
       // The image was removed between unpacking and use, so it is unpacked again.
       if (outcome !== undefined) return outcome.result;
@@ -190,8 +189,10 @@ export class ImageCache {
     return path;
   }
 
-  /** Syncs the new tree and gives it its lasting name. */
-  private async settle(entry: CachedImage, name: string, path: string): Promise<void> {
+  /** Syncs the new tree and gives it its lasting name. It waits for the first use, which the sync would slow down. */
+  private async persist(entry: CachedImage, name: string, path: string, firstUse: Promise<unknown>): Promise<void> {
+    // The caller of that use reports its failure.
+    await Promise.allSettled([firstUse]);
     if (entry.path !== path) return;
     const result = await run(['sync', '--file-system', '--', path], { timeoutMs: SYNC_TIME_MS_MAX, signal: this.stopped.signal });
     if (result.exitCode !== 0) throw new Error(result.stderr.trim());
