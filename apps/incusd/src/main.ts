@@ -47,7 +47,7 @@ import { type MemberPhase, noteOf } from './member/presence.js';
 import { ShutdownEvacuation } from './evacuation/shutdown-evacuation.js';
 import { drain } from './drain.js';
 import { HttpsListener } from './server/https-listener.js';
-import { DISKS_KEEP_VOLUMES } from '@incus/db/repositories/admission/volume-identity.js';
+import { COMMIT_CHECKS } from './commit-checks.js';
 import { limitProjectRows } from '@incus/db/repositories/admission/project-rows.js';
 
 /** Whatever still runs at a stop gets this long to finish. */
@@ -150,7 +150,7 @@ async function runDaemon(given: Flags): Promise<void> {
     const former = formerHere(local, storedFormerNodes(paths.database));
     const opened = await logs.open(local.logPlace(), knownHere(local, storedPeers(paths.database)), former);
     const { cluster } = opened.identity;
-    const about = { location: memberName, note: noteOf('starting'), check: DISKS_KEEP_VOLUMES, quota: limitProjectRows() };
+    const about = { location: memberName, note: noteOf('starting'), checks: COMMIT_CHECKS, quota: limitProjectRows() };
     return Store.open({ path: paths.database, log: opened.log, cluster, nowMs: clock.nowMs(), ...about, ...told(lifecycle, log) });
   };
   const store = await reserve.opening(openStore).catch(async (error: unknown) => {

@@ -59,6 +59,8 @@ import { ERRORS } from './networks/bgp/bgp-message.js';
 import { BgpSpeaker } from './networks/bgp/bgp-speaker.js';
 import { DnsServer } from './networks/dns/dns-server.js';
 import { ForwardingWatch } from './networks/watches/forwarding-watch.js';
+import { MeshEndpointReconciler } from './networks/mesh/mesh-endpoint.reconciler.js';
+import { MeshPortsReconciler } from './networks/mesh/mesh-ports.reconciler.js';
 import { OverlayReconciler } from './networks/ovn/overlay.reconciler.js';
 import { NetworksReconciler } from './networks/reconcile/networks.reconciler.js';
 import { operationWebsocketRoute } from './operations/operations.upgrade.js';
@@ -216,7 +218,9 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ImageSweeper),
     nest.get(ImageFetcher),
 
+    nest.get(MeshPortsReconciler),
     nest.get(NetworksReconciler),
+    nest.get(MeshEndpointReconciler),
     // Apart from its stop: the repair of OVN begins as soon as the networks are up, but has to end together with their shutdown below.
     { start: () => overlays.start() },
     nest.get(ForwardingWatch),

@@ -59,6 +59,11 @@ export class Lan {
     return ['nsenter', `--net=/run/netns/${this.machine(at)}`, '--'];
   }
 
+  /** As {@link on}, for a daemon that creates interfaces: `/sys` shows those of its machine. Its mounts are not visible here. */
+  withOwnSys(at: number): readonly string[] {
+    return [...this.on(at), 'unshare', '--mount', '--propagation=private', 'sh', join(ROOT, 'tools/own-network.sh')];
+  }
+
   /** Packets of `from` do not reach `to` any more; in the other direction they do. */
   cut(from: number, to: number): void {
     this.of(to).deafTo.add(from);

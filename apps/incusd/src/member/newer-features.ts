@@ -132,6 +132,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('cluster.watchdog_device'), 24],
   [key('limits.database'), 24],
   [key('limits.snapshots'), 24],
+  [keysBelow('restricted.networks.mesh.'), 24],
   [key('core.login_expiry'), 20],
   [key('images.catalog_server'), 20],
   [key('operations.retention'), 19],
@@ -252,6 +253,8 @@ export const NEWER_FEATURES = {
   imageHealthChecks: 24,
   // Release 0.2.0 has `ipv4.dhcp.gateway=none` for OVN networks only.
   bridgeWithoutGateway: 24,
+  // Their tables. Release 0.2.0 reads the type as a bridge.
+  meshNetworks: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

@@ -18,17 +18,17 @@ import { admin, type KeyRules } from '@incus/api/values/key-rules.js';
 
 type Config = NetworkSpec['config'];
 
-const CHECKS: KeyRules = { 'mesh.port': admin(is.optional(is.inRange(1, 65535))), 'mesh.endpoint': admin(is.anything) };
+const CHECKS: KeyRules = { 'wire.port': admin(is.optional(is.inRange(1, 65535))), 'wire.endpoint': admin(is.anything) };
 
 /** Stands in for the host: the configuration of each running network, by its name. */
 const running = new Map<string, Config>();
 const leftovers: string[] = [];
 
-class MeshDriver implements NetworkDriver {
-  readonly type = 'mesh';
+class WireDriver implements NetworkDriver {
+  readonly type = 'wire';
 
   checkName(name: string): void {
-    if (!name.startsWith('mesh')) throw invalid('The name must begin with "mesh"');
+    if (!name.startsWith('wire')) throw invalid('The name must begin with "wire"');
   }
 
   validate(_name: string, config: Config): void {
@@ -39,7 +39,7 @@ class MeshDriver implements NetworkDriver {
   validateAddresses(): void {}
 
   async fill(_name: string, config: Config): Promise<Config> {
-    return { 'mesh.port': '51820', ...config };
+    return { 'wire.port': '51820', ...config };
   }
 
   async resolveAuto(_name: string, config: Config): Promise<Config> {
@@ -83,8 +83,8 @@ class MeshDriver implements NetworkDriver {
   }
 }
 
-const MESH: NetworkType = {
-  ...{ name: 'mesh', code: 100, title: 'Mesh networks', nicType: 'bridged', memberKeys: ['mesh.endpoint'] },
+const WIRE: NetworkType = {
+  ...{ name: 'wire', code: 200, title: 'Wire networks', nicType: 'bridged', memberKeys: ['wire.endpoint'] },
   ...{ nicRoutesOnHost: true, nicFiltersOnHost: true },
   capabilities: {
     hostInterface: 'own',
@@ -94,46 +94,47 @@ const MESH: NetworkType = {
     spansMembers: true,
     allowedInProjects: true,
     appliesAfterCommit: false,
+    portsInDatabase: false,
     namedAclSubjects: false,
     forwards: undefined,
     loadBalancers: false,
     peering: false,
   },
-  keys: { checks: CHECKS, texts: { 'mesh.port': ['UDP port of the tunnels.', '`51820`'], 'mesh.endpoint': ['Address of this member.'] } },
+  keys: { checks: CHECKS, texts: { 'wire.port': ['UDP port of the tunnels.', '`51820`'], 'wire.endpoint': ['Address of this member.'] } },
   externalInterfaces: () => [],
-  createDriver: () => new MeshDriver(),
-  createFakeDriver: () => new MeshDriver(),
+  createDriver: () => new WireDriver(),
+  createFakeDriver: () => new WireDriver(),
 };
 
 let slice: NetworksSlice;
 let unregister: () => void;
-beforeAll(() => void (unregister = registerNetworkType(MESH)));
+beforeAll(() => void (unregister = registerNetworkType(WIRE)));
 afterAll(() => unregister());
 beforeEach(async () => {
   running.clear();
   slice = await NetworksSlice.start();
-  await slice.ok('POST', '/1.0/networks', { name: 'mesh0', type: 'mesh' });
+  await slice.ok('POST', '/1.0/networks', { name: 'wire0', type: 'wire' });
 });
 afterEach(() => slice.dispose());
 
 test('a network of a registered type is created, changed, renamed and deleted through its driver', async () => {
-  expect(await slice.ok('GET', '/1.0/networks/mesh0')).toMatchObject({ type: 'mesh', status: 'Created', config: { 'mesh.port': '51820' } });
-  expect((await slice.ask('PATCH', '/1.0/networks/mesh0', { config: { 'mesh.port': '0' } })).error).toBe('Invalid option mesh.port');
-  await slice.ok('PATCH', '/1.0/networks/mesh0', { config: { 'mesh.port': '7' } });
-  await slice.ok('POST', '/1.0/networks/mesh0', { name: 'mesh1' });
-  expect([...running]).toEqual([['mesh1', { 'mesh.port': '7' }]]);
-  await slice.ok('DELETE', '/1.0/networks/mesh1');
+  expect(await slice.ok('GET', '/1.0/networks/wire0')).toMatchObject({ type: 'wire', status: 'Created', config: { 'wire.port': '51820' } });
+  expect((await slice.ask('PATCH', '/1.0/networks/wire0', { config: { 'wire.port': '0' } })).error).toBe('Invalid option wire.port');
+  await slice.ok('PATCH', '/1.0/networks/wire0', { config: { 'wire.port': '7' } });
+  await slice.ok('POST', '/1.0/networks/wire0', { name: 'wire1' });
+  expect([...running]).toEqual([['wire1', { 'wire.port': '7' }]]);
+  await slice.ok('DELETE', '/1.0/networks/wire1');
   expect(running.size).toBe(0);
 });
 
 test('after a restart its networks are started and its driver is asked about leftovers', async () => {
   await slice.stop();
   running.clear();
-  mkdirSync(join(slice.dir, 'networks', 'mesh9'));
+  mkdirSync(join(slice.dir, 'networks', 'wire9'));
   slice = await NetworksSlice.start(slice.dir);
   await slice.reconciler.start();
-  expect([...running.keys()]).toEqual(['mesh0']);
-  expect(leftovers).toEqual(['mesh9']);
+  expect([...running.keys()]).toEqual(['wire0']);
+  expect(leftovers).toEqual(['wire9']);
 });
 
 test.each([
@@ -141,7 +142,7 @@ test.each([
   ['load-balancers', 'load balancers'],
   ['peers', 'peering'],
 ])('without the capability, a request for %s is refused', async (path, feature) => {
-  expect((await slice.ask('GET', `/1.0/networks/mesh0/${path}`)).error).toBe(`Network driver "mesh" does not support ${feature}`);
+  expect((await slice.ask('GET', `/1.0/networks/wire0/${path}`)).error).toBe(`Network driver "wire" does not support ${feature}`);
 });
 
 test('with the capability, a project can have such a network', async () => {
@@ -149,24 +150,24 @@ test('with the capability, a project can have such a network', async () => {
     `INSERT INTO projects (id, name, description) VALUES (2, 'own', '')`,
     `INSERT INTO projects_config (project_id, key, value) VALUES (2, 'features.networks', 'true')`,
   );
-  await slice.ok('POST', '/1.0/networks?project=own', { name: 'mesh2', type: 'mesh' });
-  expect(await slice.ok('GET', '/1.0/networks/mesh2?project=own')).toMatchObject({ type: 'mesh', project: 'own' });
+  await slice.ok('POST', '/1.0/networks?project=own', { name: 'wire2', type: 'wire' });
+  expect(await slice.ok('GET', '/1.0/networks/wire2?project=own')).toMatchObject({ type: 'wire', project: 'own' });
 });
 
 test('a NIC on it gets the declared NIC type and keeps it from being deleted', async () => {
-  const findNetwork = (name: string) => ({ name, type: 'mesh', status: 'Created', config: {} });
-  expect(deviceKind({ type: 'nic', network: 'mesh0' }, { project: 'default', findNetwork })).toBe('nic-bridged');
-  await slice.addInstance('web', { network: 'mesh0' });
-  expect((await slice.ask('DELETE', '/1.0/networks/mesh0')).error).toBe('The network is currently in use');
+  const findNetwork = (name: string) => ({ name, type: 'wire', status: 'Created', config: {} });
+  expect(deviceKind({ type: 'nic', network: 'wire0' }, { project: 'default', findNetwork })).toBe('nic-bridged');
+  await slice.addInstance('web', { network: 'wire0' });
+  expect((await slice.ask('DELETE', '/1.0/networks/wire0')).error).toBe('The network is currently in use');
 });
 
 test('its keys are in the configuration metadata, and its member keys are member-specific', () => {
-  const keys = configurationMetadata().configs['network_mesh']?.['common']?.keys ?? [];
-  expect(keys.flatMap((key) => Object.keys(key))).toEqual(['mesh.endpoint', 'mesh.port', 'user.*']);
-  expect(MEMBER_NETWORK_KEYS.has('mesh.endpoint')).toBe(true);
+  const keys = configurationMetadata().configs['network_wire']?.['common']?.keys ?? [];
+  expect(keys.flatMap((key) => Object.keys(key))).toEqual(['wire.endpoint', 'wire.port', 'user.*']);
+  expect(MEMBER_NETWORK_KEYS.has('wire.endpoint')).toBe(true);
 });
 
 test('a type cannot take the name or the code of another type', () => {
-  expect(() => registerNetworkType({ ...MESH, code: 101 })).toThrow('registered once');
-  expect(() => registerNetworkType({ ...MESH, name: 'other', code: 0 })).toThrow('code of its own');
+  expect(() => registerNetworkType({ ...WIRE, code: 201 })).toThrow('registered once');
+  expect(() => registerNetworkType({ ...WIRE, name: 'other', code: 0 })).toThrow('code of its own');
 });

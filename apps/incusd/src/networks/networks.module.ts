@@ -61,16 +61,20 @@ import { UplinkWatch } from './watches/uplink-watch.js';
 import { NetworkZonesController } from './zones/network-zones.controller.js';
 import { NetworkZonesService } from './zones/network-zones.service.js';
 import { PartialFailures } from './state/partial-failures.js';
+import { MeshEndpointReconciler } from './mesh/mesh-endpoint.reconciler.js';
+import { MeshPortsReconciler } from './mesh/mesh-ports.reconciler.js';
+import { StoredPorts } from './mesh/stored-ports.js';
 
 export const networkDriversProvider = {
   provide: NetworkDriversOf.token,
-  inject: [Settings.token, ServerCertificate.token, ThisMemberOf.token, Log.token, OvnSettings, StoredNetworks],
+  inject: [Settings.token, ServerCertificate.token, ThisMemberOf.token, Log.token, OvnSettings, StoredPorts, StoredNetworks],
   useFactory: (
     settings: Settings,
     certificate: ServerCertificate,
     thisMember: ThisMember,
     log: Log,
     ovn: OvnSettings,
+    mesh: StoredPorts,
     stored?: StoredNetworks,
   ): NetworkDrivers => {
     const context: NetworkDriverContext = {
@@ -82,6 +86,7 @@ export const networkDriversProvider = {
       macSeed: () => ovn.pinnedMacSeed() ?? certificate.fingerprint,
       macPattern: (id) => ovn.macPattern(id),
       warn: (message) => log.warn(message),
+      mesh,
       ovn: {
         northbound: () => ovn.northbound(),
         openVSwitch: () => ovn.openVSwitch(),
@@ -160,6 +165,9 @@ export const networkDriversProvider = {
     StandaloneNetworks,
     NetworkNics,
     NicAttachments,
+    MeshEndpointReconciler,
+    MeshPortsReconciler,
+    StoredPorts,
   ],
   exports: [
     NetworkDriversOf.token,

@@ -67,6 +67,9 @@ export const PROJECT_TEXTS: KeyTexts = {
     'all',
   ],
   'restricted.networks.access': ['Networks that may be used, separated by commas.', 'all'],
+  'restricted.networks.mesh.subnets': [
+    "Subnets from which the project's own mesh networks get their addresses, separated by commas. Without one it cannot create any.",
+  ],
   'restricted.networks.integrations': ['Network integrations that may be used, separated by commas.', 'all'],
   'restricted.networks.subnets': [
     'Subnets as `NETWORK:CIDR`, separated by commas. The routes of NICs on a bridge, and the external addresses of OVN networks on an uplink, must lie in them.',

@@ -8,6 +8,7 @@ import type { Peers } from '@incus/incusd-app/member/peers.js';
 import type { ThisMember } from '@incus/incusd-app/member/this-member.js';
 import type { NetworkDrivers } from '@incus/incusd-app/networks/network-drivers.port.js';
 import { networkDriversProvider } from '@incus/incusd-app/networks/networks.module.js';
+import type { StoredPorts } from '@incus/incusd-app/networks/mesh/stored-ports.js';
 import type { OvnSettings } from '@incus/incusd-app/networks/ovn/ovn-settings.js';
 import type { StorageDrivers } from '@incus/incusd-app/storage/pools/storage-drivers.js';
 import { storageDriversProvider } from '@incus/incusd-app/storage/storage.module.js';
@@ -27,7 +28,14 @@ export async function driversOf(settings: Settings, log: Log): Promise<Drivers> 
   const noCertificate = { fingerprint: '' } as ServerCertificate;
   return {
     storage: await storageDriversProvider.useFactory(settings, log),
-    networks: networkDriversProvider.useFactory(settings, noCertificate, { id: 1 } as ThisMember, log, {} as OvnSettings),
+    networks: networkDriversProvider.useFactory(
+      settings,
+      noCertificate,
+      { id: 1 } as ThisMember,
+      log,
+      {} as OvnSettings,
+      {} as StoredPorts,
+    ),
     agentPath: settings.agentPath,
     checks: (view) => {
       const store = { readNow: <T>(work: (view: View) => T): T => work(view) } as unknown as Store;

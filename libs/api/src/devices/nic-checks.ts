@@ -71,7 +71,7 @@ function bridgedError(subject: Subject, context: DeviceContext): string | undefi
   const error =
     (subject.mayBeOutdated ? undefined : unfitAddressError(device, network)) ??
     (network && (staticAddressError(device, network, 4) ?? staticAddressError(device, network, 6)));
-  const hostError = error ?? deadAddressError(subject, network, context);
+  const hostError = error ?? deadAddressError(subject, network, context) ?? (network && refusedOptionError(device, network));
   if (hostError !== undefined) return hostError;
   if (network !== undefined && usesOpenVSwitch(network.config)) {
     const option = device['security.acls'] ? 'security.acls' : FIREWALL_FLAGS.find((flag) => isTrue(device[flag]));
@@ -88,6 +88,12 @@ function bridgedError(subject: Subject, context: DeviceContext): string | undefi
   const twice = (device['vlan.tagged'] ?? '').split(',').find((id) => id.trim() !== '' && id.trim() === device.vlan);
   if (twice === undefined) return undefined;
   return `Invalid value for device option "vlan.tagged": Tagged VLAN ID ${quote(twice.trim())} cannot be the same as untagged VLAN ID`;
+}
+
+function refusedOptionError(device: Readonly<ConfigMap>, { name, type }: NetworkFacts): string | undefined {
+  const isSet = (option: string): boolean => (FIREWALL_FLAGS.includes(option) ? isTrue(device[option]) : Boolean(device[option]));
+  const option = findNetworkTypeFacts(type)?.refusedNicOptions?.find(isSet);
+  return option && `${quote(option)} is not supported on ${quote(name)}, which is a ${type} network. Unset it, or use a bridge`;
 }
 
 /** Addresses are fixed for both families or for none: OVN has one entry for both. */

@@ -13,6 +13,8 @@ export interface NetworkTypeFacts {
   readonly nicRoutesOnHost: boolean;
   /** The host's firewall enforces the ACLs and filters of its NICs. Otherwise the network does. */
   readonly nicFiltersOnHost: boolean;
+  /** Options of its `nicType` that cannot work on it. */
+  readonly refusedNicOptions?: readonly string[];
 }
 
 const ON_HOST = { nicRoutesOnHost: true, nicFiltersOnHost: true } as const;
@@ -31,6 +33,15 @@ export const INCUS_NETWORK_TYPES = {
   },
   physical: { name: 'physical', code: 4, nicType: 'physical', memberKeys: ['parent'], ...ON_HOST },
 } as const satisfies Record<string, NetworkTypeFacts>;
+
+/** Its NICs refuse what would hold on one member only. */
+export const MESH_NETWORK_TYPE = {
+  ...{ name: 'mesh', code: 100, nicType: 'bridged', memberKeys: ['bgp.ipv4.nexthop', 'bgp.ipv6.nexthop'], ...ON_HOST },
+  refusedNicOptions: [
+    ...['vlan', 'vlan.tagged', 'security.port_isolation'],
+    ...['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'],
+  ],
+} as const satisfies NetworkTypeFacts;
 
 const byName = new Map<string, NetworkTypeFacts>();
 const byCode = new Map<number, NetworkTypeFacts>();
@@ -56,7 +67,7 @@ export function declareNetworkType(facts: NetworkTypeFacts): () => void {
   };
 }
 
-for (const facts of Object.values(INCUS_NETWORK_TYPES)) declareNetworkType(facts);
+for (const facts of [...Object.values(INCUS_NETWORK_TYPES), MESH_NETWORK_TYPE]) declareNetworkType(facts);
 
 export const findNetworkTypeFacts = (name: string): NetworkTypeFacts | undefined => byName.get(name);
 

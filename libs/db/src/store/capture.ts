@@ -52,6 +52,10 @@ export function takeCaptured(connection: Connection): CapturedChange[] {
   return rows.map(changeOf);
 }
 
+/** The tables that the running transaction has changed so far. */
+export const capturedTableNames = (connection: Connection): ReadonlySet<string> =>
+  new Set(connection.all<{ tbl: string }>('SELECT DISTINCT tbl FROM temp.captured').map(({ tbl }) => tbl));
+
 /** The changes that the running transaction has made to some tables so far. */
 export const peekCaptured = (connection: Connection, tables: readonly string[]): CapturedChange[] =>
   connection

@@ -20,7 +20,7 @@ export interface StoreOptions {
   /** Called when background work fails. */
   readonly onBackground?: (error: unknown) => void;
   /** Every transaction has to pass it, except the SQL of operators. */
-  readonly check?: CommitCheck;
+  readonly checks?: readonly CommitCheck[];
   readonly quota?: OutcomeCheck;
   /** For the simulation, which puts wrong ones in their place. */
   readonly rules?: StoreRules;

@@ -22,7 +22,7 @@ import { Transactions } from './transactions.js';
 import { WriterLock } from './writer-lock.js';
 import { viewOf } from './views.js';
 import { encodeCommand } from './write-set.js';
-import { peekCaptured } from './capture.js';
+import { capturedTableNames, peekCaptured } from './capture.js';
 import { reserveBlock } from './id-allocator.js';
 
 export type { StoreOptions } from './store-options.js';
@@ -290,13 +290,17 @@ export class Store implements LogSink {
    * taken effect, `invalid` when it changes too much at once.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T> {
-    const { check } = this.options;
-    if (check === undefined) return this.uncheckedTransaction(work);
+    const { checks } = this.options;
+    if (checks === undefined) return this.uncheckedTransaction(work);
     return this.uncheckedTransaction(async (tx) => {
       const result = await work(tx);
       const { reader, writer, tracer } = this.replica;
-      const changes = tracer.untraced(() => peekCaptured(writer, check.tables));
-      if (changes.length > 0) check.run(viewOf(reader, tx.revision), tx, changes);
+      const changed = tracer.untraced(() => capturedTableNames(writer));
+      for (const check of checks) {
+        if (!check.tables.some((table) => changed.has(table))) continue;
+        const changes = tracer.untraced(() => (check.isNeeded?.(tx) === false ? [] : peekCaptured(writer, check.tables)));
+        if (changes.length > 0) check.run(viewOf(reader, tx.revision), tx, changes);
+      }
       return result;
     });
   }

@@ -64,12 +64,15 @@ export interface LocalRead<T> {
 /** A rule about the whole database. It runs inside every transaction that has changed one of its tables, after the work. */
 export interface CommitCheck {
   readonly tables: readonly string[];
+  /** Saves reading the changes while the rule cannot apply. Certification does not repeat its reads. */
+  isNeeded?(after: View): boolean;
   /**
+   * It may also write rows that follow from the changes.
    * @param before The state without the transaction. Certification does not repeat its reads: it compares `changes` and the reads of
    * `after`, so a check must read from `after` everything that other transactions could have added.
    * @throws Fault, which rolls the transaction back
    */
-  run(before: View, after: View, changes: readonly CapturedChange[]): void;
+  run(before: View, after: Tx, changes: readonly CapturedChange[]): void;
 }
 
 /** Runs at the end of every transaction that has changed something, on this member only. @throws Fault, which rolls it back */

@@ -3,6 +3,7 @@ import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js'
 import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-balancer.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import type { ProcessIdentity } from '../host/kernel/detached.js';
+import type { MeshSpec } from './config/mesh-spec.js';
 import type { OvnAcl, OvnLoadBalancer, OvnPeer, OvnTransit, OvnUplink } from './ovn/ovn-network.js';
 
 export interface NetworkSpec {
@@ -16,7 +17,12 @@ export interface NetworkSpec {
   readonly forwards?: readonly AddressForward[];
   /** Only for networks that are routed by an uplink. */
   readonly overlay?: OverlaySpec;
+  /** Only for networks with `portsInDatabase`. */
+  readonly mesh?: MeshSpec;
 }
+
+/** What names a network on a host. */
+export type NetworkName = Pick<NetworkSpec, 'id' | 'name'> & Partial<Pick<NetworkSpec, 'project'>>;
 
 /** The objects that a network with a router of its own depends on. */
 export interface OverlaySpec {
@@ -124,23 +130,23 @@ export interface NetworkDriver {
    */
   applyAcls?(network: NetworkSpec): Promise<boolean>;
   /** What the host lacks of a network that was applied, as sentences. {@link converge} repairs it. Firewall rules are not compared. */
-  faults?(network: Pick<NetworkSpec, 'name' | 'config'>): Promise<string[]>;
+  faults?(network: NetworkName & Pick<NetworkSpec, 'config'>): Promise<string[]>;
   /** The processes that serve the network now. */
-  helpers?(network: Pick<NetworkSpec, 'name'>): ProcessIdentity[];
+  helpers?(network: NetworkName): ProcessIdentity[];
   /** Removes everything from the host: interface, processes, firewall rules, files. Safe to repeat. */
-  remove(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void>;
+  remove(network: NetworkName): Promise<void>;
   /**
    * Cleans up after a network that has a directory on this host but no row in the database. Its type is unknown, so every driver is
    * asked: do nothing if the directory is another type's.
    */
   removeLeftovers?(name: string): Promise<void>;
   /** Stops what runs on the host but keeps leases. */
-  stop(network: Pick<NetworkSpec, 'id' | 'name'>): Promise<void>;
+  stop(network: NetworkName): Promise<void>;
   /**
    * Stops the network and moves its files to the new name, leases included. `converge` under the new name starts it.
    * @throws Fault if an interface already has the new name
    */
-  rename(network: Pick<NetworkSpec, 'id' | 'name'>, newName: string): Promise<void>;
+  rename(network: NetworkName, newName: string): Promise<void>;
   /** With `appliesAfterCommit`: checks a NIC that is about to be committed, and changes nothing. @throws Fault if it would not fit */
   admit?(network: NetworkSpec, nic: NicReservation): Promise<void>;
   /** Sets a NIC's static lease and name, live. @returns its addresses, with those picked for `pin`. */
@@ -149,8 +155,15 @@ export interface NetworkDriver {
    * Removes the static lease of a deleted NIC. Unless `keepsLeases` is set, it also ends the DHCP leases that match `hwaddr` or `dnsName`.
    */
   release(network: NetworkSpec, nic: NicRelease): Promise<void>;
+  /**
+   * With `portsInDatabase`: applies the ports with these MAC addresses as the database has them now, also deleted ones. Does nothing
+   * while the network is down. @param hwaddrs Default: all.
+   */
+  followPorts?(network: number, hwaddrs?: readonly string[]): Promise<void>;
+  /** With `portsInDatabase`: call before a stored NIC is used. DHCP serves it afterwards. @throws Fault if it cannot get its addresses */
+  claimPort?(network: number, instance: number, nic: NicReservation): Promise<void>;
   leases(network: NetworkSpec, known: readonly KnownNic[], location: string): Promise<NetworkLease[]>;
-  state(network: Pick<NetworkSpec, 'id' | 'name' | 'config'>): Promise<NetworkState>;
+  state(network: NetworkName & Pick<NetworkSpec, 'config'>): Promise<NetworkState>;
   /** With `loadBalancers`: the results of the latest health checks of a load balancer's backends. */
   backendHealth?(balancer: OvnLoadBalancer): Promise<NetworkLoadBalancerState['backend_health']>;
   /** With `peering`: the transit switches that connect its networks to other deployments. */

@@ -1,6 +1,7 @@
 import type { NetworkTypeFacts } from '@incus/api/networks/network-types.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import type { OvsdbRemote } from '../ovsdb/ovsdb-connection.js';
+import type { MeshAccess } from './config/mesh-spec.js';
 import type { NetworkDriver } from './driver.js';
 import type { StoredNetwork } from './ovn/stored-network.js';
 import { type KeyRules } from '@incus/api/values/key-rules.js';
@@ -23,7 +24,7 @@ export interface NetworkType extends NetworkTypeFacts {
 export interface NetworkCapabilities {
   /**
    * How the network appears on a host.
-   * - `own`: as an interface with the network's name. That name must be free, and a NIC may give it as `parent`.
+   * - `own`: as an interface with the name that `hostNameOf` gives. That name must be free, and a NIC may give it as `parent`.
    * - `parent`: it describes the interface in its key `parent`. A NIC inherits `parent`, `vlan`, `mtu` and `gvrp`.
    * - `none`: not at all. A NIC can only name it as `network`.
    */
@@ -48,6 +49,8 @@ export interface NetworkCapabilities {
    * daemon calls `converge` again, or `reserve` and `release`.
    */
   readonly appliesAfterCommit: boolean;
+  /** The database allocates the addresses of its NICs and members, as rows of `mesh_ports`. Each member applies all of them. */
+  readonly portsInDatabase: boolean;
   /** ACL rules may name other ACLs, peers, `@internal` and `@external`, not only addresses and address sets. */
   readonly namedAclSubjects: boolean;
   /** Undefined if it has no forwards. */
@@ -81,6 +84,7 @@ export interface NetworkDriverContext {
   /** Reports a problem that does not stop the network. */
   readonly warn: (message: string) => void;
   readonly ovn: OvnAccess;
+  readonly mesh: MeshAccess;
 }
 
 /** How a driver reaches OVN and Open vSwitch. */

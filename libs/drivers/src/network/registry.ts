@@ -3,6 +3,8 @@ import { invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { BRIDGE } from './bridge/bridge.type.js';
 import { FakeNetworkDriver, FakeParentDriver } from './fake/fake.driver.js';
+import { FakeMeshDriver } from './fake/fake-mesh.driver.js';
+import { MESH } from './mesh/mesh.type.js';
 import type { NetworkCapabilities, NetworkType } from './network-type.js';
 import { OVN } from './ovn/ovn.type.js';
 import { MACVLAN, PHYSICAL, SRIOV } from './parent/parent.type.js';
@@ -23,6 +25,7 @@ export function registerNetworkType(type: NetworkType): () => void {
 
 registerNetworkType({ ...BRIDGE, createFakeDriver: () => new FakeNetworkDriver() });
 registerNetworkType(OVN);
+registerNetworkType({ ...MESH, createFakeDriver: ({ mesh }) => new FakeMeshDriver(mesh) });
 registerNetworkType({ ...PHYSICAL, createFakeDriver: ({ networksDir }) => new FakeParentDriver('physical', networksDir) });
 registerNetworkType({ ...MACVLAN, createFakeDriver: ({ networksDir }) => new FakeParentDriver('macvlan', networksDir) });
 registerNetworkType({ ...SRIOV, createFakeDriver: ({ networksDir }) => new FakeParentDriver('sriov', networksDir) });

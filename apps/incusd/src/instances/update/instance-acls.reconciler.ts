@@ -90,7 +90,11 @@ export class InstanceAclsReconciler implements AclEnforcer {
     const hasNewServers = changes.some(
       ({ table, before, after }) => table === 'networks_config' && SERVER_KEYS.has(String((after ?? before)?.['key'])),
     );
-    if (ofAcls.length > 0 || hasNewServers) this.reconcileInBackground();
+    // A NIC that is hot-plugged into a mesh network gets its addresses only with the commit.
+    const hasNewAddresses = changes.some(
+      ({ table, after }) => table === 'mesh_ports' && this.runtime.isActive(Number(after?.['instance_id'])),
+    );
+    if (ofAcls.length > 0 || hasNewServers || hasNewAddresses) this.reconcileInBackground();
   }
 
   private reconcileInBackground(): void {

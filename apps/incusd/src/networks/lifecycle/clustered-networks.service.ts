@@ -28,7 +28,7 @@ import { requireReferences } from './network-config-checks.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { withoutEmpty } from '../core/network-config.js';
 import { networkEvent } from '../core/network-events.js';
-import type { NewNetworkRequest } from './new-network-request.js';
+import { filledConfig, type NewNetworkRequest } from './new-network-request.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 
 /**
@@ -108,7 +108,7 @@ export class ClusteredNetworks {
       taken: networkSubnets(view),
     }));
     refuseConfigOfRetry(known, post);
-    const config = known?.state === 'errored' ? {} : withoutEmpty(await driver.fill(post.name, post.config, taken));
+    const config = known?.state === 'errored' ? {} : withoutEmpty(await filledConfig(store, wanted, taken));
     for (const { name } of await store.read(listServers))
       driver.validate(post.name, { ...known?.config, ...config, ...post.x_member_config?.[name] });
     driver.validateAddresses(post.name, config);
@@ -128,7 +128,7 @@ export class ClusteredNetworks {
     { type, project, post }: NewNetworkRequest,
     config: ConfigMap,
   ): Promise<{ readonly id: number; readonly isNew: boolean }> {
-    requireReferences(tx, { project, type, config });
+    requireReferences(tx, { project, name: post.name, type, config });
     const me = this.thisMember.name;
     const members = listServers(tx).map((member) => member.name);
     const configs: MemberConfigs = post.x_member_config ?? {};

@@ -18,6 +18,7 @@ import { StoreOf } from '../../store.port.js';
 import { withoutEmpty } from '../core/network-config.js';
 import { devicesOn } from '../core/network-devices.js';
 import { isNetworkUsed } from '../listing/network-users.js';
+import { requireMeshSubnets, withGrantedSubnets } from '../mesh/mesh-subnets.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { OverlayNetworks } from '../ovn/overlay-networks.js';
 import { namedAcls } from '../rules/named-acls.js';
@@ -53,7 +54,8 @@ export class NetworkConfigChecks {
     if (usesOpenVSwitch(asked) !== usesOpenVSwitch(former)) await this.store.read((view) => this.requireIdle(view, network));
     this.store.readNow((view) => demandNetworkReferences(view, caller, project, asked, former));
     const taken = this.store.readNow(networkSubnets).filter((subnet) => !Object.values(former).includes(subnet));
-    const resolved = withoutEmpty(await driver.resolveAuto(name, asked, taken));
+    const granted = this.store.readNow((view) => withGrantedSubnets(view, { ...network, config: asked }, false));
+    const resolved = withoutEmpty(await driver.resolveAuto(name, granted, taken));
     const config = await this.store.read((view) => this.overlays.allocated(view, { ...network, config: resolved }));
     if (capabilitiesOf(network).exclusiveParent && parentInterface(config) !== parentInterface(former))
       await this.store.read((view) => {
@@ -77,8 +79,10 @@ export class NetworkConfigChecks {
   }
 }
 
-/** Checks that the ACLs and zones that a configuration names exist and suit the network. @throws Fault `invalid` */
-export function requireReferences(view: View, { project, type, config }: Pick<NetworkRecord, 'project' | 'type' | 'config'>): void {
+/** Checks that the ACLs and zones that a configuration names exist and suit the network, and that it may have its subnets. @throws Fault */
+export function requireReferences(view: View, network: Pick<NetworkRecord, 'project' | 'name' | 'type' | 'config'>): void {
+  const { project, type, config } = network;
+  requireMeshSubnets(view, network);
   namedAcls(view, project, config['security.acls'], type);
   requireZones(view, config);
 }

@@ -6,6 +6,7 @@ const GATEWAY = 'ipv4.dhcp.gateway';
 
 /** Every member has to know the keys and values that are new in a network of this type. @throws Fault `invalid` */
 export function requireKnownToMembers(gate: VersionGate, type: string, before: ConfigMap, after: ConfigMap): void {
+  if (capabilitiesOf({ type }).portsInDatabase) gate.require('meshNetworks', `create a ${type} network`);
   gate.requireSettings(before, after);
   if (capabilitiesOf({ type }).routedBy === 'host' && after[GATEWAY] === 'none' && before[GATEWAY] !== 'none')
     gate.require('bridgeWithoutGateway', `set ${GATEWAY} to none`);

@@ -5,6 +5,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { findNetwork, type NetworkRecord, renameNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
+import { hostNameOf } from '@incus/drivers/network/links/host-names.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { Caller } from '../../access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -32,13 +33,16 @@ export class NetworkRenameService {
     const load = (view: View): NetworkRecord => loadNetwork(view, this.thisMember.name, caller, name);
     return this.changes.onThisMember(async () => {
       const network = await this.store.read((view) => this.check(view, load(view), newName));
-      if (capabilitiesOf(network).hostInterface === 'own' && (await hostInterfaceType(newName)) !== undefined)
+      if (
+        capabilitiesOf(network).hostInterface === 'own' &&
+        (await hostInterfaceType(hostNameOf({ ...network, name: newName }))) !== undefined
+      )
         throw new Fault('internal', `Network interface ${quote(newName)} already exists`);
       const driver = networkDriver(this.drivers, network.type);
       await Undo.run(async (undo) => {
         let isMoved = false;
         undo.add('restore the network', async () => {
-          if (isMoved) await driver.rename({ id: network.id, name: newName }, name);
+          if (isMoved) await driver.rename({ ...network, name: newName }, name);
           await this.maker.make(network);
         });
         await driver.rename(network, newName);

@@ -20,7 +20,7 @@ import { OverlayNetworks } from '../ovn/overlay-networks.js';
 import { NetworkMaker } from '../reconcile/network-maker.js';
 import { NetworkLock } from '../state/network-lock.js';
 import { requireReferences } from './network-config-checks.js';
-import type { NewNetworkRequest } from './new-network-request.js';
+import { filledConfig, type NewNetworkRequest } from './new-network-request.js';
 import { requireFreeParent } from './parent-use.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 
@@ -43,7 +43,7 @@ export class StandaloneNetworks {
         undo.add('delete the network row', () => this.store.transaction((tx) => deleteNetwork(tx, id)));
         undo.add('clear the network state of this member', () => this.maker.forget(id));
         await this.maker.make(this.store.readNow((view) => getNetwork(view, this.member(), project, post.name)));
-        undo.add('remove the network from this host', () => driver.remove({ id, name: post.name }));
+        undo.add('remove the network from this host', () => driver.remove({ id, project, name: post.name }));
         await this.store.transaction(async (tx) => {
           await setNetworkMemberState(tx, this.member(), id, 'created');
           tx.emit(event);
@@ -59,7 +59,7 @@ export class StandaloneNetworks {
       this.requireFreeName(view, request);
       return networkSubnets(view);
     });
-    const config = withoutEmpty(await driver.fill(post.name, post.config, taken));
+    const config = withoutEmpty(await filledConfig(store, request, taken));
     driver.validate(post.name, config);
     driver.validateAddresses(post.name, config);
     return store.transaction((tx) => this.insert(tx, request, config));
@@ -69,7 +69,7 @@ export class StandaloneNetworks {
     const { type, project, post } = request;
     const { name, description } = post;
     this.requireFreeName(tx, request);
-    requireReferences(tx, { project, type, config });
+    requireReferences(tx, { project, name, type, config });
     requireFreeParent(tx, this.member(), { name, project, type, config });
     const id = await insertNetwork(tx, this.member(), { projectId: getProject(tx, project).id, name, description, type, config });
     await this.overlays.allocate(tx, id);

@@ -15,6 +15,7 @@ import { bridgeSettings, serverAddresses } from '@incus/drivers/network/config/b
 import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
 import type { NetworkDriver, NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
+import { hostNameOf } from '@incus/drivers/network/links/host-names.js';
 import { isSwitchBridge } from '@incus/drivers/network/links/switch-interfaces.js';
 import { allowedNets, type NicRules, wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
 import { canonicalConfig } from '@incus/drivers/network/addresses/canonical-values.js';
@@ -144,6 +145,12 @@ export class NicAttachments {
     };
   }
 
+  /** Call before a stored NIC is used. Does nothing unless the database allocates its addresses. @throws Fault if it cannot get them */
+  async claimPort(project: string, network: string, instance: number, nic: NicReservation): Promise<void> {
+    const found = this.store.readNow((view) => this.find(view, project, network));
+    if (found !== undefined) await this.drivers.get(found.type)?.claimPort?.(found.id, instance, nic);
+  }
+
   /** Undoes {@link reserve}. Does nothing if the network was deleted. */
   async release(project: string, network: string, nic: NicRelease): Promise<void> {
     const found = await this.store.read((view) => this.find(view, project, network));
@@ -179,6 +186,7 @@ export class NicAttachments {
 
   private async attachmentOf(network: NetworkRecord): Promise<NicAttachment> {
     const { id, name, config } = requireAttachable(network);
+    const parent = hostNameOf(network);
     const mtu = config['bridge.mtu'] ?? '';
     if (capabilitiesOf(network).hostInterface === 'none')
       return { parent: '', mtu: Number(mtu || '1500'), network: name, hairpin: false, ovn: { ...this.ovn.integration(), network: id } };
@@ -190,7 +198,7 @@ export class NicAttachments {
       .readNow((view) => listNetworkForwards(view, id))
       .filter(({ member }) => member === '' || member === this.member());
     const hairpin = forwards.length > 0 && ((await filtersBridges(4)) || (await filtersBridges(6)));
-    return { parent: name, mtu: mtu === '' ? undefined : Number(mtu), network: name, hairpin };
+    return { parent, mtu: mtu === '' ? undefined : Number(mtu), network: name, hairpin };
   }
 
   private named(view: View, project: string, name: string): NetworkRecord {

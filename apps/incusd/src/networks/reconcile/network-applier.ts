@@ -100,14 +100,15 @@ export class NetworkApplier {
    */
   async pass(staysDown: () => boolean): Promise<ApplyFailure[]> {
     const ofSets = await this.sets.reconcile();
+    // Deleted networks go first, because a new one may have the name or the subnet of one of them.
+    const stored = new Set(this.defined().map((network) => network.id));
+    const deleted = this.here.all.filter((one) => !stored.has(one.id));
+    for (const network of deleted) await this.failures.removing(network, () => this.maker.remove(network));
     const wanted = staysDown() ? [] : this.created();
     for (const network of wanted) {
       const isRunning = this.here.isAs(network) && this.isCreatedHere(network);
       await (isRunning ? this.attempt(network, () => this.maker.followRules(network)) : this.start(network));
     }
-    const stored = new Set(this.defined().map((network) => network.id));
-    const deleted = this.here.all.filter((one) => !stored.has(one.id));
-    for (const network of deleted) await this.failures.removing(network, () => this.maker.remove(network));
     return [...ofSets, ...this.failures.afterPass(wanted, deleted, stored)];
   }
 

@@ -84,10 +84,10 @@ export class NetworkMaker {
   }
 }
 
-function rulesOf({ acls, forwards, overlay }: NetworkSpec): NetworkRules {
+function rulesOf({ acls, forwards, overlay, mesh }: NetworkSpec): NetworkRules {
   const { acls: projectAcls, ...others } = overlay ?? {};
   // Many ACLs may name one large address set: its addresses are in the text once.
   const sets = new Set(projectAcls?.flatMap((acl) => acl.sets ?? []));
   const withoutSets = projectAcls?.map((acl) => ({ ...acl, sets: undefined })) ?? [];
-  return { acls: JSON.stringify([withoutSets, [...sets]]), others: JSON.stringify([acls, forwards, others]) };
+  return { acls: JSON.stringify([withoutSets, [...sets]]), others: JSON.stringify([acls, forwards, others, mesh]) };
 }

@@ -13,7 +13,8 @@ import { canonicalValue } from '@incus/drivers/network/addresses/canonical-value
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { Log } from '../../log.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { meshMembers } from '../mesh/stored-ports.js';
 import { StoreOf } from '../../store.port.js';
 import { namedAcls, ovnAcls } from '../rules/named-acls.js';
 import { transitsOf } from '../integrations/transit-switches.js';
@@ -30,7 +31,7 @@ export class NetworkSpecs {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @MemberNameOf private readonly member: MemberName,
+    @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(NetworkNics) private readonly nics: NetworkNics,
     @Log private readonly log: Log,
   ) {}
@@ -38,20 +39,26 @@ export class NetworkSpecs {
   /** @throws Fault `invalid` for an ACL that does not exist */
   of(network: NetworkRecord): NetworkSpec {
     return this.store.readNow((view) => {
-      const forwards = listNetworkForwards(view, network.id).filter(({ member }) => member === '' || member === this.member());
+      const forwards = listNetworkForwards(view, network.id).filter(({ member }) => member === '' || member === this.thisMember.name);
       if (capabilitiesOf(network).routedBy === 'uplink') return { ...network, forwards, overlay: this.overlay(view, network) };
-      return { ...network, forwards, acls: namedAcls(view, network.project, network.config['security.acls']) };
+      const spec = { ...network, forwards, acls: namedAcls(view, network.project, network.config['security.acls']) };
+      if (!capabilitiesOf(network).portsInDatabase) return spec;
+      return { ...spec, mesh: { self: this.thisMember.id, members: meshMembers(view, network.id) } };
     });
   }
 
-  /** The network's NICs, oldest instance first: of two instances with the same fixed address, the older one keeps it. */
+  /**
+   * The network's NICs, oldest instance first: of two instances with the same fixed address, the older one keeps it. None if the driver
+   * reads ports instead.
+   */
   nicsOf(network: NetworkRecord): NicReservation[] {
+    if (capabilitiesOf(network).portsInDatabase) return [];
     return this.nics.on(network.project, network.name).toSorted((a, b) => a.instanceId - b.instanceId);
   }
 
   /** A peering that the other network has confirmed. Empty otherwise. */
   private peer(view: View, { targetId }: NetworkPeerRecord): OvnPeer[] {
-    const other = targetId === undefined ? undefined : findNetworkById(view, this.member(), targetId);
+    const other = targetId === undefined ? undefined : findNetworkById(view, this.thisMember.name, targetId);
     if (other === undefined) return [];
     const routes = this.nics.on(other.project, other.name).flatMap(({ config = {} }) => ROUTES.flatMap((key) => listItems(config[key])));
     const gateways = ['ipv4.address', 'ipv6.address'].flatMap((key) => other.config[key] ?? []).map(canonicalValue);
@@ -66,7 +73,7 @@ export class NetworkSpecs {
   }
 
   private overlay(view: View, network: NetworkRecord): OverlaySpec {
-    const uplink = findNetwork(view, this.member(), DEFAULT_PROJECT, network.config['network'] ?? '');
+    const uplink = findNetwork(view, this.thisMember.name, DEFAULT_PROJECT, network.config['network'] ?? '');
     const peers = listNetworkPeers(view, network.id);
     const names = new Set(network.members.map(({ name }) => name));
     const nodes = listNodes(view);

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { hostNameOf } from '@incus/drivers/network/links/host-names.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
 import type { ApplyFailure } from '../../member/apply-failures.js';
@@ -15,6 +16,7 @@ import { NetworkLeftovers } from './network-leftovers.js';
 const RETRY_MS = 60_000;
 
 const TABLES: ReadonlySet<string> = new Set([
+  'mesh_endpoints',
   'networks',
   'networks_nodes',
   'networks_config',
@@ -60,7 +62,7 @@ export class NetworksReconciler {
   ) {}
 
   async start(): Promise<void> {
-    await this.leftovers.removeAllExcept(new Set(this.applier.created().map(({ name }) => name)));
+    await this.leftovers.removeAllExcept(new Set(this.applier.created().flatMap((network) => [network.name, hostNameOf(network)])));
     this.isSuspended = this.thisMember.isEvacuated;
     if (!this.isSuspended) await this.applier.startInParallel();
     if (this.applier.unavailable.length > 0) this.retries.after(RETRY_MS);

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { type BlockedForwarding, blockedForwarding } from '@incus/drivers/network/bridge/blocked-forwarding.js';
 import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
+import { hostNameOf } from '@incus/drivers/network/links/host-names.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -57,7 +58,7 @@ export class ForwardingWatch {
   }
 
   private async compare(): Promise<void> {
-    const networks = this.here.routedByHost;
+    const networks = this.here.routedByHost.map((network) => ({ ...network, name: hostNameOf(network) }));
     const blocked = await blockedForwarding(networks);
     for (const { id, name } of networks) {
       const entity = { type: 'network', id } as const;

@@ -35,6 +35,25 @@ export async function ipDelete(lines: readonly string[]): Promise<void> {
     });
 }
 
+/** Runs all lines in one process, for entries that are replaced or deleted. Tolerates one that is gone already. @throws Fault `internal` */
+export async function changeEntries(program: 'ip' | 'bridge', lines: readonly string[]): Promise<void> {
+  if (lines.length === 0) return;
+  const { exitCode, stderr } = await run([program, '-force', '-batch', '-'], { input: inputOf(lines), timeoutMs: 60_000 });
+  if (exitCode === 0) return;
+  const failures = [...stderr.matchAll(/([^]*?)Command failed -:(\d+)/g)].map(
+    ([, said = '', at]) => [said, lines[Number(at) - 1] ?? ''] as const,
+  );
+  const [said, line] = failures.find(([text, one]) => !(one.includes(' del ') && IS_GONE.test(text))) ?? [stderr, undefined];
+  if (line === undefined && failures.length > 0) return;
+  throw new Fault('internal', `Failed to run: ${program} ${line ?? lines[0]}: exit status ${exitCode} (${said.trim()})`);
+}
+
+/** The forwarding entries of a port of a bridge, and those of the interface itself. */
+export async function forwardingEntries(port: string): Promise<unknown[]> {
+  const output = await runOk(['bridge', '-j', 'fdb', 'show', 'dev', port], { timeoutMs: 20_000, outputBytesMax: 64 * 1024 * 1024 });
+  return JSON.parse(output.trim() || '[]') as unknown[];
+}
+
 /** The interface of the default route. Empty if the host has no default route. */
 export async function uplinkOf(family: 4 | 6): Promise<string> {
   // Not in a batch: a default route there is always that of IPv4.
@@ -43,10 +62,14 @@ export async function uplinkOf(family: 4 | 6): Promise<string> {
   return routes[0]?.dev ?? '';
 }
 
-async function batch(argv: readonly [string, ...string[]], lines: readonly string[]): Promise<string> {
+function inputOf(lines: readonly string[]): string {
   const broken = lines.find((line) => /[\r\n]/.test(line));
   if (broken !== undefined) throw new Fault('invalid', `Line breaks are not allowed in names and addresses: ${JSON.stringify(broken)}`);
-  const result = await run(argv, { input: `${lines.join('\n')}\n`, timeoutMs: 20_000, outputBytesMax: 64 * 1024 * 1024 });
+  return `${lines.join('\n')}\n`;
+}
+
+async function batch(argv: readonly [string, ...string[]], lines: readonly string[]): Promise<string> {
+  const result = await run(argv, { input: inputOf(lines), timeoutMs: 20_000, outputBytesMax: 64 * 1024 * 1024 });
   if (result.exitCode === 0) return result.stdout;
   const said = result.stderr.trim();
   const lineNumber = Number(/^Command failed -:(\d+)$/m.exec(said)?.[1] ?? '0');

@@ -66,7 +66,7 @@ export interface BridgeParts {
 }
 
 export const wantedParts = (settings: BridgeSettings): BridgeParts => ({
-  addresses: families(settings).map((family) => formatCidr(family.gateway)),
+  addresses: [...families(settings).map((family) => formatCidr(family.gateway)), ...settings.otherAddresses],
   routes: families(settings).flatMap((family) => family.routes.flatMap((route) => canonicalCidr(route) ?? [])),
   tunnels: settings.tunnels.map(({ name }) => name),
 });

@@ -1,6 +1,18 @@
-import { readSysctl } from '../../host/network/sysctl.js';
+import { loadKernelModules } from '../../host/kernel/kernel.js';
+import { ipBatch } from '../../host/network/ip.js';
+import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import type { IpFamily } from '../addresses/ip-address.js';
 
 /** Whether bridged packets pass the host's firewall (br_netfilter), so that forwards apply to them too. */
 export const filtersBridges = async (family: IpFamily): Promise<boolean> =>
   (await readSysctl(`net/bridge/bridge-nf-call-ip${family === 4 ? '' : '6'}tables`)) === '1';
+
+/** Makes the packets that this bridge forwards pass the host's firewall. Other bridges stay as they are. @throws Fault without br_netfilter */
+export async function filterBridge(name: string): Promise<void> {
+  if ((await readSysctl('net/bridge/bridge-nf-call-iptables')) === undefined) {
+    await loadKernelModules('br_netfilter');
+    // Loading the module turns it on for all bridges.
+    for (const tables of ['ip', 'ip6', 'arp']) await setSysctl(`net/bridge/bridge-nf-call-${tables}tables`, '0');
+  }
+  await ipBatch([`link set dev ${name} type bridge nf_call_iptables 1 nf_call_ip6tables 1`]);
+}

@@ -17,6 +17,7 @@ export const BRIDGE: NetworkType = {
     spansMembers: false,
     allowedInProjects: false,
     appliesAfterCommit: false,
+    portsInDatabase: false,
     namedAclSubjects: false,
     forwards: { scope: 'member', snat: true, portRanges: true },
     loadBalancers: false,

@@ -56,6 +56,8 @@ export function release6(lease: Lease6, server: IpAddress, serverDuid: string, t
 export interface LeaseHolder {
   readonly hwaddr: string | undefined;
   readonly hostname: string | undefined;
+  /** Leases of these addresses end too. */
+  readonly addresses?: ReadonlySet<string>;
 }
 
 export interface DhcpServers {
@@ -74,12 +76,13 @@ export function releasePackets(
   return leases.flatMap((lease) => {
     const address = parseIp(lease.address);
     if (address === undefined) return [];
+    const isListed = holder.addresses?.has(lease.address) === true;
     if (address.family === 4) {
-      if (servers.ipv4 === undefined || lease.hwaddr === '' || lease.hwaddr !== holder.hwaddr?.toLowerCase()) return [];
+      if (servers.ipv4 === undefined || lease.hwaddr === '' || !(isListed || lease.hwaddr === holder.hwaddr?.toLowerCase())) return [];
       return [release4(address, lease.hwaddr, servers.ipv4, random(4))];
     }
     const iaid = Number(lease.iaid.replace(/^T/, ''));
-    const mine = holder.hostname !== undefined && lease.hostname === holder.hostname;
+    const mine = isListed || (holder.hostname !== undefined && lease.hostname === holder.hostname);
     if (!mine || servers.ipv6 === undefined || serverDuid === undefined || !Number.isInteger(iaid)) return [];
     return [release6({ address, iaid, clientDuid: lease.clientId }, servers.ipv6, serverDuid, random(3))];
   });

@@ -1,4 +1,4 @@
-import { formatIp, nthAddress } from '../addresses/ip-address.js';
+import { formatIp, type IpInterface, nthAddress } from '../addresses/ip-address.js';
 import { gatewayText, MTU_DEFAULT, type BridgeSettings } from '../config/bridge-settings.js';
 import type { Tenancy } from './project-names.js';
 
@@ -26,6 +26,8 @@ export interface DnsmasqUser {
 /** `10.0.0.5-10.0.0.9` as dnsmasq spells it. */
 const rangeText = (range: string): string => range.replaceAll('-', ',');
 
+const netmask = ({ prefix }: IpInterface): string => formatIp({ family: 4, value: (1n << 32n) - (1n << BigInt(32 - prefix)) });
+
 function dhcpBase(paths: DnsmasqPaths): string[] {
   return ['--dhcp-no-override', '--dhcp-authoritative', `--dhcp-leasefile=${paths.leases}`, `--dhcp-hostsfile=${paths.hosts}`];
 }
@@ -46,6 +48,8 @@ function ipv4Args(settings: BridgeSettings, paths: DnsmasqPaths): string[] {
   if (mtu !== MTU_DEFAULT) force(26, String(mtu));
   if (dns.search !== '') force(119, dns.search);
   if (dhcp4.routes !== '') force(121, dhcp4.routes);
+  if (settings.isReservedOnly)
+    return [...args, '--dhcp-range', `${formatIp(ipv4.subnet.address)},static,${netmask(ipv4.subnet)},${dhcp4.expiry}`];
   const whole = `${formatIp(nthAddress(ipv4.subnet, 2))}-${formatIp(nthAddress(ipv4.subnet, -2))}`;
   for (const range of dhcp4.ranges.length > 0 ? dhcp4.ranges : [whole]) args.push('--dhcp-range', `${rangeText(range)},${dhcp4.expiry}`);
   return args;
@@ -61,10 +65,11 @@ function ipv6Args(name: string, settings: BridgeSettings, paths: DnsmasqPaths): 
     if (ipv4?.dhcp !== true) args.push(...dhcpBase(paths));
     if (dhcp6.stateful) {
       const whole = `${formatIp(nthAddress(ipv6.subnet, 2))}-${formatIp(nthAddress(ipv6.subnet, -1))}`;
-      const ranges = dhcp6.ranges.length > 0 ? dhcp6.ranges : [whole];
+      const pools = dhcp6.ranges.length > 0 ? dhcp6.ranges : [whole];
+      const ranges = settings.isReservedOnly ? [`${formatIp(ipv6.subnet.address)},static`] : pools;
       for (const range of ranges) args.push('--dhcp-range', `${rangeText(range)},${ipv6.subnet.prefix},${dhcp6.expiry}`);
     } else if (advertises) {
-      args.push('--dhcp-range', `::,constructor:${name},ra-stateless,ra-names`);
+      args.push('--dhcp-range', `::,constructor:${name},ra-stateless${settings.isReservedOnly ? '' : ',ra-names'}`);
     }
   }
   if (dns.nameservers.length > 0) {
@@ -90,8 +95,10 @@ export function dnsmasqArgs(name: string, settings: BridgeSettings, paths: Dnsma
   if (!verbose) args.push('--quiet-dhcp', '--quiet-dhcp6', '--quiet-ra');
   args.push(...ipv4Args(settings, paths), ...ipv6Args(name, settings, paths));
   if (dns.mode !== 'none') {
-    args.push('-s', dns.domain, '--interface-name', `_gateway.${dns.domain},${name}`, '-S', `/${dns.domain}/`);
+    const gateway = settings.isReservedOnly ? [] : ['--interface-name', `_gateway.${dns.domain},${name}`];
+    args.push('-s', dns.domain, ...gateway, '-S', `/${dns.domain}/`);
   }
+  if (settings.isReservedOnly) args.push('--dhcp-ignore-names');
   args.push('--no-hosts');
   if (settings.servesHostNames && !/^[ \t]*no-hosts[ \t]*$/m.test(settings.rawDnsmasq)) args.push(`--addn-hosts=${paths.names}`);
   args.push(`--conf-file=${paths.raw}`);

@@ -1,10 +1,11 @@
-import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { leaveService } from '../../host/kernel/cgroup.js';
 import { inspectProcess, isRunning, signalProcess, startDetached, type ProcessIdentity } from '../../host/kernel/detached.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
+import { makeDirectory, readText, replaceChanged, replaceDirectory, replaceFile } from './dnsmasq-files.js';
 import { nicsIn, servedNames } from './dnsmasq-hosts.js';
 import { LeaseWatch } from './lease-watch.js';
 import { parseLeaseFile } from './leases.js';
@@ -65,7 +66,6 @@ export class DnsmasqProcess {
   /** Starts, restarts or reloads dnsmasq as needed. @throws Fault `internal` with dnsmasq's output if it exits */
   async converge(wanted: DnsmasqWanted): Promise<void> {
     const running = this.find();
-    this.makeHostsDirectory();
     const rawChanged = replaceChanged(
       this.paths.raw,
       `${wanted.settings.rawDnsmasq}
@@ -113,7 +113,7 @@ export class DnsmasqProcess {
     this.leases ??= new LeaseWatch(
       this.paths.leases,
       read,
-      (text) => void (this.writeProjectNames(this.served?.settings ?? settings, text) && this.tellSoon()),
+      (text) => void (this.writeProjectNames(this.served?.settings ?? settings, text) && this.reloadSoon()),
       (error) => this.warn(`Failed to update the DNS names of instances: ${messageOf(error)}`),
     );
     const optionsChanged = replaceChanged(this.paths.projectOptions, projectOptions(this.nics, settings));
@@ -139,20 +139,23 @@ export class DnsmasqProcess {
     const path = `${this.paths.hosts}/${fileName}`;
     if (line === undefined) this.hosts.delete(fileName);
     else this.hosts.set(fileName, line);
-    if (readText(path) === line) {
-      if (this.due !== undefined) this.tell();
-      return;
-    }
+    if (readText(path) === line) return this.flush();
     if (line === undefined) {
       rmSync(path, { force: true });
     } else {
-      this.makeHostsDirectory();
+      makeDirectory(this.paths.hosts);
       replaceFile(path, line);
     }
-    this.tellSoon();
+    this.reloadSoon();
   }
 
-  private tellSoon(): void {
+  /** Does a pending reload at once. */
+  flush(): void {
+    if (this.due !== undefined) this.tell();
+  }
+
+  /** Makes dnsmasq read its hosts and options again, within {@link HOSTS_PAUSE_MS}. */
+  reloadSoon(): void {
     const waitMs = this.toldMs === undefined ? 0 : this.toldMs + HOSTS_PAUSE_MS - performance.now();
     if (waitMs <= 0) this.tell();
     else this.due ??= setTimeout(() => this.tellLate(), waitMs).unref();
@@ -257,57 +260,12 @@ export class DnsmasqProcess {
 
   private writeHosts(wanted: ReadonlyMap<string, string>): boolean {
     this.hosts = new Map(wanted);
-    let changed = false;
-    for (const name of readdirSync(this.paths.hosts)) {
-      if (wanted.has(name)) continue;
-      rmSync(`${this.paths.hosts}/${name}`, { force: true });
-      changed = true;
-    }
-    for (const [name, line] of wanted) {
-      const path = `${this.paths.hosts}/${name}`;
-      if (readText(path) === line && isForAll(path)) continue;
-      replaceFile(path, line);
-      changed = true;
-    }
-    return changed;
-  }
-
-  private makeHostsDirectory(): void {
-    mkdirSync(this.paths.hosts, { recursive: true });
-    if (!isForAll(this.paths.hosts)) chmodSync(this.paths.hosts, 0o755);
+    return replaceDirectory(this.paths.hosts, wanted);
   }
 }
 
 const sameWords = (a: readonly string[], b: readonly string[]): boolean =>
   a.length === b.length && a.every((word, index) => word === b[index]);
-
-function readText(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ESRCH') return undefined;
-    throw error;
-  }
-}
-
-/** Whether dnsmasq's user may read a file. One that was created under a strict umask is unreadable. */
-const isForAll = (path: string): boolean => (statSync(path).mode & 0o004) !== 0;
-
-/** Replaces a file atomically, readable by dnsmasq's user. dnsmasq skips the temporary file, whose name begins with a dot. */
-function replaceFile(path: string, text: string): void {
-  const slash = path.lastIndexOf('/');
-  const temporary = `${path.slice(0, slash)}/.${path.slice(slash + 1)}.new`;
-  writeFileSync(temporary, text, { mode: 0o644 });
-  renameSync(temporary, path);
-}
-
-/** @returns Whether the file had a different content. */
-function replaceChanged(path: string, text: string): boolean {
-  if (readText(path) === text) return false;
-  replaceFile(path, text);
-  return true;
-}
 
 /** YAML with the fields of Incus' file (scripts read `pid:`), and the start time. */
 export function pidFile({ pid, startTicks, args }: ProcessIdentity & { readonly args: readonly string[] }): string {

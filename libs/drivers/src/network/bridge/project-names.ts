@@ -18,7 +18,7 @@ export type NamedNic = Readonly<Record<'instanceKey' | 'hwaddr', string>>;
 /** Neither the name of a project nor that of an instance has an underscore. */
 export const isOfProject = (instanceKey: string): boolean => instanceKey.includes('_');
 
-const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
+export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
 /** The name of an instance in dnsmasq's leases, which ignores case. */
 export const leaseNameOf = (instanceKey: string): string => (isOfProject(instanceKey) ? `p_${hashOf(instanceKey)}` : instanceKey);
@@ -55,16 +55,20 @@ export function macTags(): string {
   return Array.from({ length: 6 * 256 }, (_, index) => rule(index >> 8, (index & 255).toString(16).padStart(2, '0'))).join('');
 }
 
+/** The lines of `--dhcp-optsfile` that give one NIC its host name. @param search Replaces the network's domains, unless it is empty. */
+export function nicOptions(hwaddr: string, name: string, search: readonly string[]): string[] {
+  const tags = hwaddr.split(':').map((byte, at) => `tag:${tagOf(at, byte)}`);
+  const domains = search.length === 0 ? [] : [`15,"${search[0]}"`, `119,${search.join(',')}`, `option6:domain-search,${search.join(',')}`];
+  return [`12,"${name}"`, ...domains].map((option) => `${tags.join(',')},${option}\n`);
+}
+
 /** The lines of `--dhcp-optsfile`: each instance gets its own name, and its project's domain. */
 export function projectOptions(nics: readonly NamedNic[], { dns }: BridgeSettings): string {
   const labels = labelsOf(nics);
   const lines = nics.flatMap(({ instanceKey, hwaddr }) => {
     if (!isOfProject(instanceKey)) return [];
     const { project, name } = partsOf(instanceKey);
-    const tags = hwaddr.split(':').map((byte, at) => `tag:${tagOf(at, byte)}`);
-    const search = projectSearch(labels.get(project) ?? '', dns.domain, dns.search);
-    const options = [`12,"${name}"`, `15,"${search[0]}"`, `119,${search.join(',')}`, `option6:domain-search,${search.join(',')}`];
-    return options.map((option) => `${tags.join(',')},${option}\n`);
+    return nicOptions(hwaddr, name, projectSearch(labels.get(project) ?? '', dns.domain, dns.search));
   });
   return lines.join('');
 }

@@ -46,6 +46,10 @@ export interface BridgeSettings {
   readonly advertises: boolean;
   readonly snoopsMulticast: boolean;
   readonly rawDnsmasq: string;
+  /** Further addresses of the bridge, in canonical CIDR form. */
+  readonly otherAddresses: readonly string[];
+  /** DHCP serves only NICs with a reservation, and DNS learns no names from leases. */
+  readonly isReservedOnly: boolean;
 }
 
 export const MTU_DEFAULT = 1500;
@@ -115,6 +119,8 @@ export function bridgeSettings(network: string, given: Readonly<Record<string, s
     advertises: get('ipv6.ra') === '' ? mode !== 'none' || servesGuests(ipv6) : isTrue(get('ipv6.ra')),
     snoopsMulticast: (isOpenVSwitch ? isTrue : isTrueOrEmpty)(get('bridge.multicast_snooping')),
     rawDnsmasq: get('raw.dnsmasq'),
+    otherAddresses: [],
+    isReservedOnly: false,
   };
 }
 

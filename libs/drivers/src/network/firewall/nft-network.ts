@@ -16,7 +16,7 @@ import type { NetworkSpec } from '../driver.js';
 export const NFT_TABLE = 'incus';
 
 /** The set of managed bridges that have an address, named as in Incus. Traffic between them is routed without NAT. */
-const BRIDGES = 'bridges';
+export const BRIDGES = 'bridges';
 
 const membership = (verb: 'add' | 'delete', name: string): string => `${verb} element inet ${NFT_TABLE} ${BRIDGES} { "${name}" }`;
 
@@ -87,7 +87,7 @@ function outsiderRules(name: string, settings: BridgeSettings): string[] {
  * ACLs filter between the bridge and the host. Whatever their rules, instances get DHCP and DNS from the bridge, and dnsmasq may probe an
  * address before it leases it.
  */
-function accessRules(name: string, policy: AclPolicy): string[] {
+function accessRules(name: string, policy: AclPolicy, exempt: readonly string[]): string[] {
   const lines = [...policy.rules, ...policy.defaults].flatMap((rule) => aclLines(rule, name));
   const jump = (side: string): string => `${side} "${name}" jump acl.${name}`;
   const service = (side: string, port: string, icmpv6: string): string[] => [
@@ -97,7 +97,7 @@ function accessRules(name: string, policy: AclPolicy): string[] {
   ];
   const dns = ['tcp', 'udp'].map((protocol) => `iifname "${name}" ${protocol} dport 53 accept`);
   return [
-    ...chain(`acl.${name}`, undefined, ['ct state established,related accept', ...lines]),
+    ...chain(`acl.${name}`, undefined, ['ct state established,related accept', ...exempt, ...lines]),
     ...chain(`aclin.${name}`, 'filter hook input priority filter', [
       ...dns,
       ...service('iifname', 'dport', '1, 2, 3, 4, 133, 135, 136, 143'),
@@ -125,17 +125,18 @@ function forwardRulesets(name: string, { dnat, snat }: ForwardLines): string[] {
 /**
  * Rebuilds all chains of the network in one transaction, so that no packet meets half a ruleset.
  * @param more.policy The network's ACLs, if it has any.
+ * @param more.exempt Rules that come before them.
  */
 export function networkRuleset(
   name: string,
   settings: BridgeSettings,
-  more: { readonly policy?: AclPolicy | undefined; readonly forwards?: ForwardLines } = {},
+  more: { readonly policy?: AclPolicy | undefined; readonly exempt?: readonly string[]; readonly forwards?: ForwardLines } = {},
 ): string {
   const { ipv4, ipv6 } = settings;
   const lines = clearLines(name);
   if (ipv4 !== undefined || ipv6 !== undefined) lines.push(membership('add', name));
   const nat = [...natRules('ip', ipv4), ...natRules('ip6', ipv6)];
-  const access = more.policy === undefined ? [] : accessRules(name, more.policy);
+  const access = more.policy === undefined ? [] : accessRules(name, more.policy, more.exempt ?? []);
   const body = [...access, ...forwardRulesets(name, more.forwards ?? { dnat: [], snat: [] })];
   if (nat.length > 0) body.push(...chain(`pstrt.${name}`, 'nat hook postrouting priority 100', nat));
   if (ipv4?.firewall === true || ipv6?.firewall === true) {
@@ -150,10 +151,14 @@ export function networkRuleset(
 }
 
 /** The ruleset of a network, with its ACLs and forwards. @throws Fault `invalid` for rules that a bridge does not support */
-export function rulesetOf({ name, config, acls = [], forwards = [] }: NetworkSpec): string {
-  const policy = listItems(config['security.acls']).length === 0 ? undefined : aclPolicy(name, acls, config);
-  return networkRuleset(name, bridgeSettings(name, config), { policy, forwards: forwardLines(config, forwards) });
+export function rulesetOf(network: NetworkSpec): string {
+  const { name, config, forwards = [] } = network;
+  return networkRuleset(name, bridgeSettings(name, config), { policy: policyOf(network), forwards: forwardLines(config, forwards) });
 }
+
+/** Undefined for a network without ACLs. */
+export const policyOf = ({ name, config, acls = [] }: NetworkSpec): AclPolicy | undefined =>
+  listItems(config['security.acls']).length === 0 ? undefined : aclPolicy(name, acls, config);
 
 /** Removes all chains of a network. The table stays, as in Incus, because other networks may use it. */
 export const networkClearRuleset = (name: string): string => `${clearLines(name).join('\n')}\n`;

@@ -17,6 +17,7 @@ export const OVN: NetworkType = {
     spansMembers: true,
     allowedInProjects: true,
     appliesAfterCommit: true,
+    portsInDatabase: false,
     namedAclSubjects: true,
     forwards: { scope: 'cluster', snat: false, portRanges: false },
     loadBalancers: true,

@@ -13,6 +13,7 @@ const CAPABILITIES: NetworkCapabilities = {
   spansMembers: false,
   allowedInProjects: false,
   appliesAfterCommit: false,
+  portsInDatabase: false,
   namedAclSubjects: false,
   forwards: undefined,
   loadBalancers: false,

@@ -2,10 +2,13 @@ import { conflict, faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { instancesWithAddresses } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findPortWith } from '@incus/db/repositories/networks/mesh.repository.js';
 import { findNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { isUsableMac } from '@incus/drivers/network/mesh/mesh-macs.js';
+import { addressInUse, reservedMac } from '../../../networks/mesh/port-allocator.js';
 import { DEFAULT_PROJECT } from '../../../access/caller.js';
 import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
@@ -14,7 +17,7 @@ import { withoutPrefix } from '@incus/api/devices/nic-checks.js';
 type Device = Readonly<Record<string, string>>;
 
 /**
- * NICs on a bridge of one member, or on an OVN network, must not share an address. As in Incus, a copy or an import may create a duplicate,
+ * NICs on a bridge of one member, or on an OVN or mesh network, must not share an address. As in Incus, a copy or an import may create a duplicate,
  * but a start or an update with one is refused.
  *
  * @param isRival Whether the addresses of a different instance count.
@@ -31,10 +34,26 @@ export function refuseTakenAddresses(
 ): void {
   for (const [name, nic] of bridgedNics(instance)) {
     const verb = attempted(name);
-    const taken = verb === undefined ? undefined : takenAddress(view, instance, isRival, [name, nic], together);
-    if (taken !== undefined)
-      throw faultFrom(`Failed ${verb} validation for device ${quote(name)}`, conflict(`${taken} already defined on another NIC`));
+    if (verb === undefined) continue;
+    const taken = takenAddress(view, instance, isRival, [name, nic], together);
+    const error = taken === undefined ? undefined : conflict(`${taken} already defined on another NIC`);
+    // A start claims its ports itself.
+    const refusal = error ?? (verb === 'start' ? undefined : allocatedElsewhere(view, instance, [name, nic]));
+    if (refusal !== undefined) throw faultFrom(`Failed ${verb} validation for device ${quote(name)}`, refusal);
   }
+}
+
+/** Refuses a static address that a mesh network has given to a different NIC or to a member, and a reserved MAC address. */
+function allocatedElsewhere(view: View, instance: InstanceRecord, [name, nic]: DeviceEntry): Error | undefined {
+  const network = managed(view, instance, networkOf(view, instance.project, nic));
+  if (network === undefined || !capabilitiesOf(network).portsInDatabase) return undefined;
+  for (const address of addressesOf(instance, name, nic).keys()) {
+    const family = parseIp(address)?.family;
+    if (family === undefined && !isUsableMac(address)) return reservedMac(address, network.name);
+    const holder = family && findPortWith(view, network.id, `ipv${family}`, address);
+    if (holder !== undefined && holder.instanceId !== instance.id) return addressInUse(address, network.name);
+  }
+  return undefined;
 }
 
 /**

@@ -75,8 +75,13 @@ export class NicHandler implements DeviceHandler {
     }
   }
 
-  async confirm(instance: DeviceOwner): Promise<void> {
-    for (const { project, network, nic } of await this.reservationsOf(instance)) await this.networks.reserve(project, network, nic);
+  async confirm(instance: InstanceRecord): Promise<void> {
+    for (const { project, network, nic } of await this.reservationsOf(instance)) {
+      await this.networks.reserve(project, network, nic);
+      await this.networks.claimPort(project, network, instance.id, nic).catch((error: unknown) => {
+        throw faultFrom(`Failed to start device ${quote(nic.device)}`, error);
+      });
+    }
   }
 
   async renderContainer(spec: ContainerSpec, instance: InstanceRecord): Promise<ContainerSpec> {

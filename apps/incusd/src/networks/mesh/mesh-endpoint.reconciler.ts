@@ -1,0 +1,70 @@
+import { lookup } from 'node:dns/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { Injectable } from '@nestjs/common';
+import { splitHostPort } from '@incus/base/host-port.js';
+import { hasMeshes, listMeshEndpoints, type MeshEndpoint, putMeshEndpoint } from '@incus/db/repositories/networks/mesh.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
+import { MTU_DEFAULT } from '@incus/drivers/network/config/bridge-settings.js';
+import { mtuAt } from '@incus/drivers/network/mesh/mesh-links.js';
+import { Settings } from '../../config/settings.js';
+import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+
+/** For a new MTU of the interface, or a new address of the member's host name. */
+const LOOK_MS = 60_000;
+const RETRY_MS = 2_000;
+const TABLES: ReadonlySet<string> = new Set(['networks_nodes', 'nodes', 'nodes_identities']);
+
+/** Stores where this member receives tunnel packets, while the cluster has a mesh network. */
+@Injectable()
+export class MeshEndpointReconciler {
+  private readonly passes = new Loop(
+    () => this.announce(),
+    (err) => {
+      this.log.warn({ err }, 'could not store the tunnel address of this member; retrying');
+      this.passes.cancel();
+      this.passes.after(RETRY_MS);
+    },
+  );
+  private unwatch: (() => void) | undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Settings private readonly settings: Settings,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    const look = (): void => void this.passes.now();
+    this.unwatch = this.store.watch(({ changes }) => void (changes.some(({ table }) => TABLES.has(table)) && look()), { onGap: look });
+    look();
+  }
+
+  stop(): Promise<void> {
+    this.unwatch?.();
+    return this.passes.stop();
+  }
+
+  private async announce(): Promise<void> {
+    const { id: nodeId, isWitness } = this.thisMember;
+    if (nodeId === 0 || isWitness || !this.store.readNow(hasMeshes)) return;
+    this.passes.after(LOOK_MS);
+    const endpoint = { nodeId, ...(await this.measure()) };
+    const stored = this.store.readNow(listMeshEndpoints).find((one) => one.nodeId === nodeId);
+    if (isDeepStrictEqual({ ...stored }, endpoint)) return;
+    // The server may have joined a cluster, and has a different ID there.
+    await this.store.transaction(async (tx) => void (this.thisMember.id === nodeId && putMeshEndpoint(tx, endpoint)));
+  }
+
+  private async measure(): Promise<Omit<MeshEndpoint, 'nodeId'>> {
+    const { host } = splitHostPort(this.thisMember.address);
+    const address = host === '' ? '' : canonicalValue((await lookup(host)).address);
+    const mtu = this.settings.fake ? MTU_DEFAULT : await mtuAt(address);
+    if (mtu === undefined && address !== '') throw new Error(`No interface of this host has its cluster address ${address}`);
+    return { address, mtu: mtu ?? MTU_DEFAULT };
+  }
+}

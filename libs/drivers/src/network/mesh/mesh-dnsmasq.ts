@@ -1,0 +1,134 @@
+import { rmSync } from 'node:fs';
+import { makeDirectory, replaceChanged, replaceDirectory } from '../bridge/dnsmasq-files.js';
+import { parseLeaseFile } from '../bridge/leases.js';
+import type { ManagedBridges } from '../bridge/managed-bridges.js';
+import { macTags, nicOptions } from '../bridge/project-names.js';
+import { gatewayText, usesDnsmasq } from '../config/bridge-settings.js';
+import type { MeshPort } from '../config/mesh-spec.js';
+import { projectSearch } from '../config/project-search.js';
+import { addressesOf, type MeshPlan } from './mesh-plan.js';
+
+const fileOf = ({ hwaddr }: MeshPort): string => `${hwaddr.replaceAll(':', '-')}.nic`;
+
+/** The names are in up to 256 files, so that one more NIC rewrites few of them and a reload opens few. */
+const shardOf = ({ hwaddr }: MeshPort): string => `${hwaddr.slice(-2)}.names`;
+
+/** DHCP for this member's NICs, and DNS for those of all members. Both come from the ports alone, never from leases. */
+export class MeshDnsmasq {
+  /** The lines of each file of names, by MAC address. */
+  private readonly shards = new Map<string, Map<string, string>>();
+  private readonly names: string;
+  private readonly options: string;
+
+  constructor(
+    private readonly host: ManagedBridges,
+    private readonly plan: MeshPlan,
+  ) {
+    this.names = `${host.directory(plan.bridge)}/dnsmasq.mesh-names`;
+    this.options = `${host.directory(plan.bridge)}/dnsmasq.mesh-options`;
+  }
+
+  /** Call once, before {@link change}. @param restart The bridge is new. */
+  async converge(ports: readonly MeshPort[], restart: boolean): Promise<void> {
+    const { bridge, settings } = this.plan;
+    const tags = this.host.paths(bridge).macTags;
+    const local = ports.filter((port) => this.isLocal(port));
+    for (const port of ports) this.shard(port).set(port.hwaddr, this.namesOf(port));
+    const names = new Map([...this.shards.keys()].map((name) => [name, this.textOf(name)])).set('gateway.names', this.gatewayNames());
+    const changes = [
+      replaceChanged(tags, macTags()),
+      replaceDirectory(this.names, names),
+      replaceDirectory(this.options, new Map(local.map((port) => [fileOf(port), this.optionsOf(port)]))),
+    ];
+    const args = [`--addn-hosts=${this.names}`, `--dhcp-optsfile=${this.options}`, `--conf-file=${tags}`];
+    const hosts = new Map(local.map((port) => [fileOf(port), this.reservationOf(port)]));
+    const [before] = this.host.helpers(bridge);
+    await this.host.convergeDnsmasq(bridge, { settings, args, hosts, restart });
+    if (changes.includes(true) && this.host.helpers(bridge)[0]?.pid === before?.pid) this.host.dnsmasq(bridge).reloadSoon();
+    const holders = new Map(local.flatMap((port) => addressesOf(port).map((address) => [address, port.hwaddr] as const)));
+    // A DHCPv6 lease does not have the MAC address.
+    const stale = parseLeaseFile(this.host.leaseFile(bridge)).leases.filter(({ address, hwaddr }) =>
+      address.includes(':') ? !holders.has(address) : holders.get(address) !== hwaddr,
+    );
+    await this.endLeases(stale.map(({ address }) => address));
+  }
+
+  /** @param before The ports that have changed or were deleted. @param after Those that have changed or are new. */
+  async change(before: readonly MeshPort[], after: readonly MeshPort[]): Promise<void> {
+    if (!usesDnsmasq(this.plan.settings)) return;
+    const dnsmasq = this.host.dnsmasq(this.plan.bridge);
+    for (const port of before) this.shard(port).delete(port.hwaddr);
+    for (const port of after) this.shard(port).set(port.hwaddr, this.namesOf(port));
+    makeDirectory(this.names);
+    const changes = [...new Set([...before, ...after].map(shardOf))].map((name) =>
+      replaceChanged(`${this.names}/${name}`, this.textOf(name)),
+    );
+    const [former, local] = [before.filter((port) => this.isLocal(port)), after.filter((port) => this.isLocal(port))];
+    const staying = new Map(local.map((port) => [port.hwaddr, addressesOf(port)]));
+    for (const port of former.filter(({ hwaddr }) => !staying.has(hwaddr))) {
+      rmSync(`${this.options}/${fileOf(port)}`, { force: true });
+      dnsmasq.setHost(fileOf(port), undefined);
+    }
+    for (const port of local) {
+      changes.push(replaceChanged(`${this.options}/${fileOf(port)}`, this.optionsOf(port)));
+      dnsmasq.setHost(fileOf(port), this.reservationOf(port));
+    }
+    if (changes.includes(true)) dnsmasq.reloadSoon();
+    await this.endLeases(
+      former.flatMap((port) => addressesOf(port).filter((address) => staying.get(port.hwaddr)?.includes(address) !== true)),
+    );
+  }
+
+  /** dnsmasq gives an address to its next NIC only when the lease of the last one has ended. */
+  private async endLeases(addresses: readonly string[]): Promise<void> {
+    if (addresses.length === 0) return;
+    await this.host.endLeases(this.plan.bridge, this.plan.settings, {
+      hwaddr: undefined,
+      hostname: undefined,
+      addresses: new Set(addresses),
+    });
+  }
+
+  private isLocal({ nodeId }: MeshPort): boolean {
+    return nodeId === this.plan.self;
+  }
+
+  private shard(port: MeshPort): Map<string, string> {
+    const shard = this.shards.get(shardOf(port)) ?? new Map<string, string>();
+    this.shards.set(shardOf(port), shard);
+    return shard;
+  }
+
+  private textOf(shard: string): string {
+    return [...(this.shards.get(shard)?.values() ?? [])].sort().join('');
+  }
+
+  /** No name is without a domain: a guest of one project would find an instance of a different one by it (decision 73). */
+  private namesOf(port: MeshPort): string {
+    const { settings, spec } = this.plan;
+    const { domain, mode } = settings.dns;
+    if (mode === 'none') return '';
+    const { name, subdomain } = port;
+    const domains = subdomain !== '' ? [`${subdomain}.${domain}`] : [domain, ...(spec.project === 'default' ? [`default.${domain}`] : [])];
+    return addressesOf(port)
+      .map((address) => `${address} ${domains.map((one) => `${name}.${one}`).join(' ')}\n`)
+      .join('');
+  }
+
+  private gatewayNames(): string {
+    const { ipv4, ipv6, dns } = this.plan.settings;
+    return [ipv4, ipv6].map((family) => (family && dns.mode !== 'none' ? `${gatewayText(family)} _gateway.${dns.domain}\n` : '')).join('');
+  }
+
+  /** `id:*` ignores the client's ID, which changes with a rebuild. */
+  private reservationOf({ hwaddr, ipv4, ipv6 }: MeshPort): string {
+    const isStateful = this.plan.settings.dhcp6.stateful;
+    return `${[hwaddr, 'id:*', ...(ipv4 === null ? [] : [ipv4]), ...(ipv6 !== null && isStateful ? [`[${ipv6}]`] : [])].join(',')}\n`;
+  }
+
+  private optionsOf({ hwaddr, name, subdomain }: MeshPort): string {
+    const { mode, domain, search } = this.plan.settings.dns;
+    if (mode === 'none') return '';
+    return nicOptions(hwaddr, name, subdomain === '' ? [] : projectSearch(subdomain, domain, search)).join('');
+  }
+}

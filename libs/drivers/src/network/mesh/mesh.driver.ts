@@ -1,0 +1,214 @@
+import { writeFile } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
+import { bridgeNetworkNameError } from '@incus/api/values/names.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
+import { ownRules } from '../firewall/own-rules.js';
+import { withAddresses, withSubnets } from '../addresses/automatic-subnets.js';
+import { checkBridgeAddresses } from '../bridge/bridge-addresses.js';
+import { filterBridge } from '../bridge/bridge-netfilter.js';
+import { checkNetworkName } from '../bridge/bridge-rules.js';
+import { type HostOptions, ManagedBridges, ownerOf } from '../bridge/managed-bridges.js';
+import type { MeshAccess, MeshPort } from '../config/mesh-spec.js';
+import type { KnownNic, NetworkDriver, NetworkName, NetworkSpec, NicReservation, ReservedAddresses } from '../driver.js';
+import { policyOf } from '../firewall/nft-network.js';
+import { hostNameOf } from '../links/host-names.js';
+import { interfaceState } from '../links/interface-state.js';
+import { exists } from '../links/link-files.js';
+import { MeshDnsmasq } from './mesh-dnsmasq.js';
+import { changePortEntries, convergeEntries, entryFaults } from './mesh-entries.js';
+import { meshClearRuleset, meshRuleset } from './mesh-firewall.js';
+import { meshLeases, reservedAddresses } from './mesh-leases.js';
+import { convergeRoutes, convergeTunnel, removeTunnel, requireFreeSubnets, tunnelFaults } from './mesh-links.js';
+import { GATEWAY_MAC } from './mesh-macs.js';
+import { type MeshPlan, meshPlan, withinSubnets } from './mesh-plan.js';
+import { checkMeshConfig } from './mesh-rules.js';
+
+type Config = Readonly<Record<string, string>>;
+
+/** A network that is up on this member. */
+interface Applied {
+  readonly plan: MeshPlan;
+  /** By MAC address. */
+  readonly ports: Map<string, MeshPort>;
+  readonly dnsmasq: MeshDnsmasq;
+  /** A change has failed halfway, so the host may differ from `ports`. */
+  isDoubtful: boolean;
+}
+
+/**
+ * One subnet over all members: a bridge with a VXLAN tunnel on each (decision 79). The kernel and dnsmasq have everything that traffic
+ * needs, so it continues without the daemon.
+ *
+ * Ports are always read from the database under the bridge's lock. So the order of calls does not matter.
+ */
+export class MeshDriver implements NetworkDriver {
+  readonly type = 'mesh';
+  private readonly host: ManagedBridges;
+  /** By the name of the bridge. */
+  private readonly applied = new Map<string, Applied>();
+  /** The bridge of each network that is up or being started, by its ID. */
+  private readonly bridges = new Map<number, string>();
+
+  constructor(private readonly options: HostOptions & { readonly mesh: MeshAccess }) {
+    this.host = new ManagedBridges(options, (bridge) => this.removeAdditions(bridge));
+  }
+
+  checkName(name: string): void {
+    checkNetworkName(name);
+  }
+
+  validate(name: string, config: Config): void {
+    checkMeshConfig(name, config);
+  }
+
+  validateAddresses(name: string, config: Config, former?: Config): void {
+    checkBridgeAddresses(name, config, former);
+  }
+
+  async fill(name: string, config: Config, taken: readonly string[] = []): Promise<Config> {
+    return this.resolveAuto(name, await withAddresses(config), taken);
+  }
+
+  resolveAuto(_name: string, config: Config, taken: readonly string[] = []): Promise<Config> {
+    return withSubnets(config, taken);
+  }
+
+  async converge(network: NetworkSpec): Promise<void> {
+    this.validate(network.name, network.config);
+    const plan = meshPlan(network);
+    this.forget(plan.bridge);
+    this.bridges.set(network.id, plan.bridge);
+    await this.host.locked(plan.bridge, () => this.convergePlan(plan));
+  }
+
+  /** The rules include the members, on which the tunnel and its entries depend too. */
+  applyRules(network: NetworkSpec): Promise<void> {
+    return this.converge(network);
+  }
+
+  async followPorts(network: number, hwaddrs?: readonly string[]): Promise<void> {
+    const bridge = this.bridges.get(network);
+    if (bridge === undefined) return;
+    await this.host.locked(bridge, async () => {
+      const applied = this.applied.get(bridge);
+      if (applied?.plan.spec.id !== network) return;
+      if (applied.isDoubtful || hwaddrs === undefined) return this.convergePlan(applied.plan);
+      const { plan, ports, dnsmasq } = applied;
+      const now = new Map(this.portsOf(plan, hwaddrs).map((port) => [port.hwaddr, port]));
+      const changed = hwaddrs.filter((hwaddr) => !isDeepStrictEqual(ports.get(hwaddr), now.get(hwaddr)));
+      if (changed.length === 0) return;
+      const [before = [], after = []] = [ports, now].map((all) => changed.flatMap((hwaddr) => all.get(hwaddr) ?? []));
+      applied.isDoubtful = true;
+      await dnsmasq.change(before, after);
+      await changePortEntries(plan, before, after);
+      for (const { hwaddr } of before) ports.delete(hwaddr);
+      for (const port of after) ports.set(port.hwaddr, port);
+      applied.isDoubtful = false;
+    });
+  }
+
+  async claimPort(network: number, instance: number, { device, hwaddr }: NicReservation): Promise<void> {
+    await this.options.mesh.claim(network, instance, device);
+    await this.followPorts(network, [hwaddr.toLowerCase()]);
+    const bridge = this.bridges.get(network);
+    if (bridge !== undefined) this.host.dnsmasq(bridge).flush();
+  }
+
+  async reserve({ id }: NetworkSpec, nic: NicReservation): Promise<ReservedAddresses> {
+    return reservedAddresses(this.options.mesh, id, nic);
+  }
+
+  /** A port goes with its NIC's row. */
+  release(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  async leases(network: NetworkSpec, known: readonly KnownNic[], location: string): Promise<NetworkLease[]> {
+    return meshLeases(this.options.mesh, network, known, location);
+  }
+
+  state(network: NetworkName): Promise<NetworkState> {
+    return interfaceState(hostNameOf(network));
+  }
+
+  faults(network: NetworkName): Promise<string[]> {
+    const bridge = hostNameOf(network);
+    return this.host.locked(bridge, async () => {
+      const applied = this.applied.get(bridge);
+      if (applied === undefined) return ['The network is not applied'];
+      const ofLinks = [...(await this.host.faults(bridge, applied.plan.settings)), ...(await tunnelFaults(applied.plan))];
+      return ofLinks.length > 0 ? ofLinks : entryFaults(applied.plan, applied.ports.values());
+    });
+  }
+
+  helpers(network: NetworkName): ProcessIdentity[] {
+    return this.host.helpers(hostNameOf(network));
+  }
+
+  stop(network: NetworkName): Promise<void> {
+    const bridge = hostNameOf(network);
+    return this.host.locked(bridge, () => this.host.stop(bridge));
+  }
+
+  async remove(network: NetworkName): Promise<void> {
+    checkNetworkName(network.name);
+    const bridge = hostNameOf(network);
+    await this.host.locked(bridge, async () => {
+      await this.host.remove(bridge);
+      this.forget(bridge);
+    });
+  }
+
+  async removeLeftovers(name: string): Promise<void> {
+    if (bridgeNetworkNameError(name) === undefined && (await exists(this.mark(name)))) await this.remove({ id: 0, name });
+  }
+
+  rename(network: NetworkName, newName: string): Promise<void> {
+    checkNetworkName(newName);
+    const [bridge, renamed] = [hostNameOf(network), hostNameOf({ ...network, name: newName })];
+    return this.host.locked(bridge, () => this.host.locked(renamed, () => this.host.rename(bridge, renamed)));
+  }
+
+  private async convergePlan(plan: MeshPlan): Promise<void> {
+    const { bridge, settings } = plan;
+    const ruleset = meshRuleset(plan);
+    const former = this.applied.get(bridge);
+    // A route that the host has got since must not take a running network down.
+    if (!isDeepStrictEqual(subnetsOf(former?.plan), subnetsOf(plan))) await requireFreeSubnets(plan);
+    if (former !== undefined) former.isDoubtful = true;
+    await this.host.claiming(bridge, settings, GATEWAY_MAC, async () => {
+      await writeFile(this.mark(bridge), '');
+      const isNewLink = await this.host.convergeLink(bridge, settings, GATEWAY_MAC, ruleset);
+      if (policyOf(plan.spec) !== undefined) await filterBridge(bridge);
+      await convergeRoutes(plan);
+      await convergeTunnel(plan);
+      const [ports, dnsmasq] = [this.portsOf(plan), new MeshDnsmasq(this.host, plan)];
+      await convergeEntries(plan, ports);
+      await dnsmasq.converge(ports, isNewLink);
+      this.applied.set(bridge, { plan, dnsmasq, ports: new Map(ports.map((port) => [port.hwaddr, port])), isDoubtful: false });
+    });
+  }
+
+  private portsOf({ spec, settings }: MeshPlan, hwaddrs?: readonly string[]): MeshPort[] {
+    return this.options.mesh.ports(spec.id, hwaddrs).map((port) => withinSubnets(port, settings));
+  }
+
+  private async removeAdditions(bridge: string): Promise<void> {
+    this.applied.delete(bridge);
+    await removeTunnel(bridge);
+    await ownRules.remove([ownerOf(bridge)], meshClearRuleset(bridge));
+  }
+
+  /** A network has a different ID after its server has joined a cluster. */
+  private forget(bridge: string): void {
+    for (const [id, known] of this.bridges) if (known === bridge) this.bridges.delete(id);
+  }
+
+  /** Distinguishes the directory from that of a bridge network. */
+  private mark(bridge: string): string {
+    return `${this.host.directory(bridge)}/mesh`;
+  }
+}
+
+const subnetsOf = (plan: MeshPlan | undefined): unknown[] => [plan?.settings.ipv4?.subnet, plan?.settings.ipv6?.subnet];

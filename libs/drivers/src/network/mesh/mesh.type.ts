@@ -1,0 +1,26 @@
+import { MESH_NETWORK_TYPE } from '@incus/api/networks/network-types.js';
+import type { NetworkType } from '../network-type.js';
+import { MESH_RULES, MESH_TEXTS } from './mesh-rules.js';
+import { MeshDriver } from './mesh.driver.js';
+
+export const MESH: NetworkType = {
+  ...MESH_NETWORK_TYPE,
+  title: 'Mesh networks',
+  capabilities: {
+    hostInterface: 'own',
+    exclusiveParent: false,
+    routedBy: 'host',
+    canBeUplink: false,
+    spansMembers: true,
+    allowedInProjects: true,
+    appliesAfterCommit: false,
+    portsInDatabase: true,
+    namedAclSubjects: false,
+    forwards: undefined,
+    loadBalancers: false,
+    peering: false,
+  },
+  keys: { checks: MESH_RULES, texts: MESH_TEXTS },
+  externalInterfaces: () => [],
+  createDriver: (context) => new MeshDriver(context),
+};
