@@ -75,9 +75,10 @@ test('an ACL of the network filters between instances of different members', asy
   pair.ok('network', 'address-set', 'add', 'friends', mesh.addressOf('c1'));
   pair.ok('network', 'acl', 'rule', 'add', 'some', 'ingress', 'action=allow', 'source=$friends');
   pair.ok('network', 'set', 'net0', 'security.acls=some');
-  await mesh.untilReaches('c1', 'c2');
-  expect(mesh.reaches('c2', mesh.addressOf('c1'))).toBe(false);
+  const passed = [mesh.reaches('c1', mesh.addressOf('c2')), mesh.reaches('c2', mesh.addressOf('c1'))];
+  const dns = mesh.inGuest('c2', 'nslookup c1.incus');
   pair.ok('network', 'unset', 'net0', 'security.acls');
+  expect([...passed, dns.status]).toEqual([true, false, 0]);
   await mesh.untilReaches('c2', 'c1');
 });
 
@@ -124,7 +125,8 @@ test('traffic, DNS and DHCP continue without any daemon, and through their start
   for (const member of members) await member.crash();
   expect(mesh.inGuest('c1', 'udhcpc -nq -i eth0 -s /usr/share/udhcpc/default.script').status).toBe(0);
   expect(mesh.reaches('c1', 'c2')).toBe(true);
-  await Promise.all(members.map((member) => member.launch()));
+  for (const member of members) member.spawn();
+  for (const member of members) await member.becomeReady();
   expect(mesh.reaches('c1', 'c2')).toBe(true);
   expect(mesh.onHost('m1', `ip -o link show dev ${tunnelOf('m1')}`).stdout.split(':')[0]).toBe(index);
 });
