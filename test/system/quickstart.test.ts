@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
-import { cpus } from 'node:os';
+import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from '@jest/globals';
 
@@ -66,10 +66,11 @@ afterEach(() => {
 });
 
 describe('the quickstart', () => {
-  test('makes a cluster with a container on each member, survives its leader, is there at once the next time, and leaves nothing', async () => {
+  test('makes a cluster with a container on each member and one network, survives its leader, is there at once the next time, and leaves nothing', async () => {
     const first = quickstart();
     expect(first.text).toMatch(/"two" has joined by its token[\s\S]*"three" has joined by its token/);
     expect(first.text).toMatch(/c1 +\| RUNNING.*one[\s\S]*c2 +\| RUNNING.*two[\s\S]*c3 +\| RUNNING.*three/);
+    expect(first.text).toMatch(/\$ incus exec c1 -- ping .* c2\n[\s\S]*1 packets received/);
     expect(first.text).toMatch(/Written \d+ ms after the kill/);
     expect(first.text).toContain('Its container kept running');
     await logIn(first.text);
@@ -80,6 +81,19 @@ describe('the quickstart', () => {
     quickstart('--stop');
     expect(leftOvers()).toEqual([]);
   }, 240_000);
+
+  test('chooses a bridge if the kernel refuses a VXLAN interface', () => {
+    const programs = mkdtempSync(join(tmpdir(), 'incus-ts-no-vxlan-'));
+    writeFileSync(join(programs, 'ip'), '#!/bin/sh\necho "Error: Unknown device type." >&2; exit 2\n', { mode: 0o755 });
+    const script = `console.log((await import('./tools/quickstart/network.mjs')).chooseNetwork(true).type)`;
+    const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], {
+      cwd: ROOT,
+      env: { ...process.env, PATH: `${programs}:${process.env['PATH']}` },
+      encoding: 'utf8',
+    });
+    rmSync(programs, { recursive: true });
+    expect(stdout).toBe('bridge\n');
+  });
 
   // Linux 6.18 does not let a namespace stay that was made by another processor than the one it is kept from.
   test.each(cpus().map((_, processor) => processor))('makes its machines from a mount namespace that processor %i made', (processor) => {

@@ -1,9 +1,10 @@
-/** Three members on one host, a container on each, and a leader that dies. */
+/** Three members on one host, a container on each, one network, and a leader that dies. */
 import { join } from 'node:path';
 import { ROOT, say, seconds, until, SHOW_OUTPUT } from './command.mjs';
 import { failover } from './failover.mjs';
 import { importImage } from './image.mjs';
 import { MEMBERS, membersOf } from './members.mjs';
+import { chooseNetwork, showNetwork } from './network.mjs';
 import { showWebConsole } from './web-console.mjs';
 
 /**
@@ -12,7 +13,6 @@ import { showWebConsole } from './web-console.mjs';
  * @import { Members } from './members.mjs'
  */
 
-const NETWORK = 'incusbr0';
 const ADDRESS_MS = 15_000;
 const VOTERS_MS = 30_000;
 
@@ -36,6 +36,7 @@ export async function cluster(place, { kills }) {
   say(`Ready ${seconds(begun)} after it was asked for`);
   first.shown(['cluster', 'list']);
   first.shown(['list', '--columns', 'ns4L']);
+  await showNetwork(first);
   if (isNew || kills) await failover(daemons);
   console.log(`
 The members run in the background. Talk to any of them, with this or the stock client:
@@ -50,18 +51,19 @@ Kill the leader again; stop and remove everything:
 
 /** @param {Daemon} first */
 function initialize(first) {
-  say('Creating a storage pool, a bridge and the default profile on the first one');
+  const { name, type, title } = chooseNetwork(first.isReal);
+  say(`Creating a storage pool, ${title} and the default profile on the first one`);
   const input = `storage_pools:
 - name: default
   driver: dir
 networks:
-- name: ${NETWORK}
-  type: bridge
+- name: ${name}
+  type: ${type}
 profiles:
 - name: default
   devices:
     root: {path: /, pool: default, type: disk}
-    eth0: {name: eth0, network: ${NETWORK}, type: nic}
+    eth0: {name: eth0, network: ${name}, type: nic}
 `;
   first.incus(['admin', 'init', '--preseed'], { input });
 }
