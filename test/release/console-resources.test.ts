@@ -254,6 +254,24 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     expect(ok('network', 'get', 'lan', 'dns.domain')).toBe('lab');
   });
 
+  test('a mesh network needs only a name, shows its leases, and its forwards have no member', async () => {
+    await admin.click('Networks');
+    await admin.click('Create network');
+    await admin.fill('Name', 'everywhere');
+    await admin.select('Type', 'mesh');
+    await admin.submit();
+    await admin.sees('One network across all members');
+    await admin.click('Leases');
+    await admin.sees('everywhere.gw');
+    await admin.click('Forwards');
+    await admin.click('Create forward');
+    await admin.sees('An outside address that reaches any member.');
+    expect(await admin.dialog.locator('.equal-command pre').textContent()).not.toContain('--target');
+    await admin.click('Cancel');
+    await remove();
+    expect(read('/1.0/networks')).not.toContain('/1.0/networks/everywhere');
+  });
+
   test('a macvlan network gets a host interface on each member, and is deleted', async () => {
     await admin.click('Networks');
     await admin.click('Create network');

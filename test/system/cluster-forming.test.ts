@@ -9,25 +9,45 @@ import { enableCluster, loseQuorum, NO_QUORUM } from '../fixtures/log-engine.js'
 
 jest.setTimeout(240_000);
 
-/** Answers what `incus admin init` asks of a machine that joins. */
-async function answerJoin(daemon: TestDaemon, client: Flavour, { address, token }: Record<'address' | 'token', string>): Promise<void> {
+/** @param answers By a part of their question, in order. */
+async function answerInit(daemon: TestDaemon, client: Flavour, answers: Record<string, string>): Promise<void> {
   const program = (client === 'stock' ? stockClient() : undefined) ?? join(import.meta.dirname, '../../bin/incus');
   const env = { ...process.env, INCUS_DIR: daemon.dir, INCUS_CONF: join(daemon.dir, `client-${client}`) };
   const terminal = new Terminal(program, ['admin', 'init'], { columns: 1000, rows: 50, env });
-  const answers = {
+  for (const [question, answer] of Object.entries(answers)) {
+    await terminal.expect(question);
+    terminal.type(`${answer}\r`);
+  }
+  if ((await terminal.exitCode(60_000)) !== 0) throw new Error(`incus admin init failed: ${terminal.output}`);
+}
+
+const answerJoin = (daemon: TestDaemon, client: Flavour, { address, token }: Record<'address' | 'token', string>): Promise<void> =>
+  answerInit(daemon, client, {
     'use clustering?': 'yes',
     'reach this server?': address,
     'joining an existing cluster?': 'yes',
     'provide join token:': token,
     'continue?': 'yes',
     'preseed to be printed?': 'no',
-  };
-  for (const [question, answer] of Object.entries(answers)) {
-    await terminal.expect(question);
-    terminal.type(`${answer}\r`);
+  });
+
+test('the interactive init of a new cluster puts the default profile on a mesh network', async () => {
+  const daemon = await TestDaemon.start({ flags: ['--fake'], name: 'cluster-new' });
+  try {
+    await answerInit(daemon, 'ours', {
+      ...{ 'use clustering?': 'yes', 'reach this server?': `127.0.0.1:${await freeClusterPort()}`, 'joining an existing cluster?': 'no' },
+      ...{ 'member name': 'one', 'local storage pool?': 'no', 'remote storage pool?': 'no' },
+      ...{ 'create a mesh network': '', 'network be called?': '', 'IPv4 address': '10.77.0.1/24', 'NAT IPv4': '', 'IPv6 address': 'none' },
+      ...{ 'updated automatically?': '', 'preseed to be printed?': '' },
+    });
+    expect(JSON.parse(daemon.ok(['query', '/1.0/networks/incusnet0']))).toMatchObject({
+      ...{ type: 'mesh', status: 'Created', locations: ['one'], used_by: ['/1.0/profiles/default'] },
+      config: { 'ipv4.address': '10.77.0.1/24', 'ipv4.nat': 'true', 'ipv6.address': 'none' },
+    });
+  } finally {
+    await daemon.discard();
   }
-  if ((await terminal.exitCode(60_000)) !== 0) throw new Error(`the server did not join: ${terminal.output}`);
-}
+});
 
 interface Member {
   readonly server_name: string;

@@ -79,4 +79,6 @@ export const OWN: readonly string[] = [
   'x_backup_sets',
   // The type `bucket` of backups in repositories, and the keys `backups.*` of buckets.
   'x_backup_buckets',
+  // The network type `mesh`.
+  'x_mesh_networks',
 ];

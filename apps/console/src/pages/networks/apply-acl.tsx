@@ -47,7 +47,7 @@ export function ApplyAcl({ acl }: { readonly acl: NetworkAcl }): ReactNode {
         {() =>
           networks.length === 0 ? (
             <Notice>
-              ACLs work on bridges and OVN networks. <Link to="/networks">Create one</Link> first.
+              ACLs work on bridges, mesh and OVN networks. <Link to="/networks">Create one</Link> first.
             </Notice>
           ) : (
             networks.map((network) => (

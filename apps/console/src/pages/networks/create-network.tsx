@@ -17,11 +17,14 @@ import { isRouted } from './network.js';
 
 const TYPES = [
   { value: 'bridge', label: 'Bridge', about: 'A private network on each host, with DHCP and DNS.' },
+  { value: 'mesh', label: 'Mesh', about: 'One private network across all members, with DHCP and DNS. It needs no further service.' },
   { value: 'ovn', label: 'OVN', about: 'One private network across all members. OVN must be set up.' },
   { value: 'macvlan', label: 'Macvlan', about: "Instances are directly on a host interface's network. The host cannot reach them." },
   { value: 'sriov', label: 'SR-IOV', about: 'Each NIC is a virtual function of a network card.' },
   { value: 'physical', label: 'Physical', about: 'A host interface as the uplink of OVN networks, or for one instance.' },
 ];
+
+const PROJECT_TYPES = TYPES.filter(({ value }) => value === 'mesh' || value === 'ovn');
 
 /** The server turns NAT on for a subnet that it picks, and leaves it off for one that the user picks. */
 function subnetKeys(family: string, typed: string, hasNat: boolean): ConfigMap {
@@ -37,13 +40,14 @@ export function CreateNetwork(): ReactNode {
   // Parents and uplinks are always those of the default project.
   const below = useApi<Network[]>(projects.includes('default') ? '/1.0/networks?recursion=1&project=default' : undefined).data ?? [];
   const other = useOtherProject();
-  const isOvnOnly = other !== undefined && hasFeature(other, 'networks');
+  const isOfProject = other !== undefined && hasFeature(other, 'networks');
+  const types = isOfProject ? PROJECT_TYPES : TYPES;
   const [form, setForm] = useState({ name: '', description: '', type: 'bridge', ipv4: '', ipv6: '', uplink: '', vlan: '' });
   const [hasNat, setNat] = useState(true);
   const [parent, setParent] = useState<MemberValues>({ all: {} });
   const field = (key: keyof typeof form) => ({ value: form[key], onChange: (value: string) => setForm({ ...form, [key]: value }) });
 
-  const [name, type] = [form.name.trim(), isOvnOnly ? 'ovn' : form.type];
+  const [name, type] = [form.name.trim(), isOfProject && form.type !== 'ovn' ? 'mesh' : form.type];
   const hasSubnets = isRouted({ managed: true, type });
   const subnets = { ...subnetKeys('ipv4', form.ipv4, hasNat), ...subnetKeys('ipv6', form.ipv6, hasNat) };
   const values = hasSubnets
@@ -74,13 +78,7 @@ export function CreateNetwork(): ReactNode {
     >
       <TextField label="Name" {...field('name')} required autoFocus />
       <TextField label="Description" {...field('description')} />
-      <Select
-        label="Type"
-        {...field('type')}
-        value={type}
-        options={TYPES.filter(({ value }) => !isOvnOnly || value === 'ovn')}
-        hint={isOvnOnly ? 'A project with its own networks can have only OVN networks.' : TYPES.find(({ value }) => value === type)?.about}
-      />
+      <Select label="Type" {...field('type')} value={type} options={types} hint={types.find(({ value }) => value === type)?.about} />
       {type === 'ovn' && (
         <TextField label="Uplink" {...field('uplink')} list={list} hint="A bridge or physical network with ipv4.ovn.ranges, or none." />
       )}

@@ -20,7 +20,7 @@ const PROTOCOLS = [
   { value: 'udp', label: 'UDP' },
 ];
 
-/** Undefined on a single server, and for OVN, whose forwards belong to the cluster. */
+/** Undefined on a single server, and for mesh and OVN networks, whose forwards belong to the cluster. */
 export const memberOfForward = ({ location }: NetworkForward): string | undefined =>
   location === '' || location === 'none' ? undefined : location;
 
@@ -67,7 +67,7 @@ export function ForwardDialog({ network, seen }: { readonly network: Network; re
         <div className="field-row">
           <TextField
             label="Listen address"
-            hint="An outside address that reaches the host or the uplink."
+            hint={`An outside address that reaches ${network.type === 'mesh' ? 'any member' : 'the host or the uplink'}.`}
             value={typed}
             onChange={setAddress}
             required

@@ -91,7 +91,7 @@ function Node({ icon: Icon, title, note, look, children }: NodeProps): ReactNode
 
 function Outside({ network }: { readonly network: Network }): ReactNode {
   const { type, managed, config, name } = network;
-  const { projects } = useSession();
+  const { projects, server } = useSession();
   const subnets = subnetsOf(network);
   const withNat = subnets.filter(({ hasNat }) => hasNat);
   const routing = withNat.length === 0 ? 'routed' : withNat.length === subnets.length ? 'NAT' : `${withNat[0]?.family} NAT`;
@@ -125,16 +125,18 @@ function Outside({ network }: { readonly network: Network }): ReactNode {
   if (type === 'ovn' || subnets.length === 0) return null;
   return joined(
     <Node icon={Globe} title="Outside">
-      <p className="hint">Through the host</p>
+      <p className="hint">{server.environment.server_clustered ? "Through each instance's member" : 'Through the host'}</p>
     </Node>,
     routing,
   );
 }
 
+const EXTENTS: Readonly<Record<string, string>> = { bridge: 'One bridge on each member', mesh: 'One network across all members' };
+
 function Centre({ network }: { readonly network: Network }): ReactNode {
   const subnets = subnetsOf(network);
   const ports = network.config['bridge.external_interfaces'];
-  const isPerMember = useSession().server.environment.server_clustered && network.managed && network.type === 'bridge';
+  const extent = useSession().server.environment.server_clustered && network.managed && EXTENTS[network.type];
   return (
     <Node icon={NetworkIcon} title={network.name} look="centre">
       {subnets.map(({ address }) => (
@@ -143,7 +145,7 @@ function Centre({ network }: { readonly network: Network }): ReactNode {
         </p>
       ))}
       {subnets.length === 0 && <p className="hint">Gives no addresses</p>}
-      {isPerMember && <p className="hint">One bridge on each member</p>}
+      {extent && <p className="hint">{extent}</p>}
       {ports && <p className="hint">Bridged with {ports}</p>}
       {aclsOf(network).map((acl) => (
         <Link key={acl} className="map-acl" to={path`/network-acls/${acl}`}>

@@ -72,7 +72,7 @@ function Shown({ network, url, tab }: NetworkProps & { readonly tab: string }): 
       parent={PARENT}
       description={network.description}
       badges={badges}
-      manual={type === 'ovn' ? 'networks/ovn' : 'networks/networks'}
+      manual={type === 'ovn' ? 'networks/ovn' : type === 'mesh' ? 'networks/mesh' : 'networks/networks'}
       actions={<ObjectMenu remove={canEdit && <DeleteNetwork network={network} url={url} />} />}
     >
       <Inherited feature="networks" />
@@ -117,7 +117,7 @@ function DeleteNetwork({ network, url }: NetworkProps): ReactNode {
       loses={[
         `the network ${name} and its configuration${subnets.length === 0 ? '' : `, with ${subnets.join(' and ')}`}`,
         forwards.length > 0 && `its ${countOf(forwards.length, 'forward')}`,
-        network.type === 'ovn' && 'its load balancers',
+        ['mesh', 'ovn'].includes(network.type) && 'its load balancers',
       ]}
       command={incus('network', 'delete', name, projectFlag(project))}
       onSubmit={async () => {

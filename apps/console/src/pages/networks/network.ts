@@ -1,8 +1,9 @@
 import type { Network } from '@incus/api/networks/network.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 
-/** Bridges and OVN networks have subnets, leases, forwards and ACLs. The other types only stand for a host interface. */
-export const isRouted = ({ managed, type }: Pick<Network, 'managed' | 'type'>): boolean => managed && (type === 'bridge' || type === 'ovn');
+/** Bridges, mesh and OVN networks have subnets, leases, forwards and ACLs. The other types only stand for a host interface. */
+export const isRouted = ({ managed, type }: Pick<Network, 'managed' | 'type'>): boolean =>
+  managed && ['bridge', 'mesh', 'ovn'].includes(type);
 
 export interface Subnet {
   readonly family: 'IPv4' | 'IPv6';

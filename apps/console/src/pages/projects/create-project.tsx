@@ -74,7 +74,7 @@ export function CreateProject(): ReactNode {
         {ALL.map((feature) => (
           <Checkbox
             key={feature}
-            label={`${sentenceOf(FEATURES[feature])}${feature === 'networks' ? ' (needs OVN)' : ''}`}
+            label={`${sentenceOf(FEATURES[feature])}${feature === 'networks' ? ' (mesh or OVN)' : ''}`}
             value={features[feature]}
             onChange={(isOn) => setFeatures({ ...features, [feature]: isOn })}
           />

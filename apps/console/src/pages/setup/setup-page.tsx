@@ -13,7 +13,18 @@ import { EqualCommand } from '../../ui/command.js';
 import { Checkbox, Select, TextField } from '../../ui/fields.js';
 import { Empty, Loaded, Notice, Problem } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
-import { addNic, addRootDisk, createBridge, createPool, DEFAULT_PROFILE, nicOf, rootPoolOf, type Step } from './steps.js';
+import {
+  addNic,
+  addRootDisk,
+  createNetwork,
+  createPool,
+  DEFAULT_PROFILE,
+  NETWORK_TYPES,
+  type NetworkType,
+  nicOf,
+  rootPoolOf,
+  type Step,
+} from './steps.js';
 
 /** The best first, as `incus admin init` chooses. */
 const DRIVERS: Readonly<Record<string, string>> = {
@@ -109,32 +120,47 @@ function useStorage({ pools, profile }: Present): Part {
   return [fields, [createPool(name.trim(), driver, config), addRootDisk(name.trim())]];
 }
 
-function freeBridgeName(networks: readonly Network[]): string {
-  for (let index = 0; ; index++) if (!networks.some(({ name }) => name === `incusbr${index}`)) return `incusbr${index}`;
+function freeName(networks: readonly Network[], prefix: string): string {
+  for (let index = 0; ; index++) if (!networks.some(({ name }) => name === `${prefix}${index}`)) return `${prefix}${index}`;
 }
 
 function useNetwork({ networks, profile }: Present): Part {
   const [isWanted, setWanted] = useState(true);
-  const [name, setName] = useState(() => freeBridgeName(networks));
+  const [type, setType] = useState<NetworkType>(useSession().server.environment.server_clustered ? 'mesh' : 'bridge');
+  const [typed, setName] = useState<string>();
   const [chosen, choose] = useState('');
   const nic = nicOf(profile);
   if (nic !== undefined)
     return [<Notice tone="good">Instances are connected to {nic['network'] ?? nic['parent'] ?? 'a network'}.</Notice>, []];
   const usable = networks.filter(({ managed, status }) => managed && status === 'Created').map((network) => network.name);
   const existing = usable.includes(chosen) ? chosen : usable[0];
+  const { noun, prefix, about } = NETWORK_TYPES[type];
+  const name = typed ?? freeName(networks, prefix);
+  const types = Object.entries(NETWORK_TYPES).map(([value, { label }]) => ({ value, label }));
   const fields = (
     <>
       <Checkbox
         label="Connect new instances to a network"
-        hint={existing === undefined && 'A private bridge gives them addresses and names, and reaches the outside by NAT.'}
+        hint={existing === undefined && 'A private network gives them addresses and names, and reaches the outside by NAT.'}
         value={isWanted}
         onChange={setWanted}
       />
-      {isWanted && existing === undefined && <TextField label="Name of the bridge" value={name} onChange={setName} required />}
+      {isWanted && existing === undefined && (
+        <div className="field-row">
+          <TextField label={`Name of the ${noun}`} value={name} onChange={setName} required />
+          <Select
+            label="Type"
+            options={types}
+            value={type}
+            onChange={(value) => setType(value === 'mesh' ? 'mesh' : 'bridge')}
+            hint={about}
+          />
+        </div>
+      )}
       {isWanted && existing !== undefined && <Select label="Existing network" options={usable} value={existing} onChange={choose} />}
     </>
   );
-  return [fields, !isWanted ? [] : existing === undefined ? [createBridge(name.trim()), addNic(name.trim())] : [addNic(existing)]];
+  return [fields, !isWanted ? [] : existing === undefined ? [createNetwork(name.trim(), type), addNic(name.trim())] : [addNic(existing)]];
 }
 
 function Guide(present: Present): ReactNode {

@@ -2,7 +2,7 @@ import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { Profile } from '@incus/api/projects/profile.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { request, update } from '../../api/requests.js';
-import { assignments, incus } from '../../text/commands.js';
+import { assignments, flag, incus } from '../../text/commands.js';
 
 export const DEFAULT_PROFILE = '/1.0/profiles/default?project=default';
 
@@ -25,10 +25,22 @@ export const createPool = (name: string, driver: string, config: ConfigMap): Ste
   run: () => request('POST', '/1.0/storage-pools', { name, driver, config }),
 });
 
-export const createBridge = (name: string): Step => ({
-  title: `Creating the bridge ${name}`,
-  command: incus('network', 'create', name),
-  run: () => request('POST', '/1.0/networks?project=default', { name, type: 'bridge', config: {} }),
+export const NETWORK_TYPES = {
+  bridge: {
+    ...{ label: 'Bridge', noun: 'bridge', prefix: 'incusbr' },
+    about: 'For a single server. In a cluster, instances of different members do not reach each other.',
+  },
+  mesh: {
+    ...{ label: 'Mesh', noun: 'network', prefix: 'incusnet' },
+    about: 'For a cluster. Instances of all members reach each other by name. The members must reach each other on UDP port 4789.',
+  },
+} as const;
+export type NetworkType = keyof typeof NETWORK_TYPES;
+
+export const createNetwork = (name: string, type: NetworkType): Step => ({
+  title: `Creating the ${NETWORK_TYPES[type].noun} ${name}`,
+  command: incus('network', 'create', name, type !== 'bridge' && flag('type', type)),
+  run: () => request('POST', '/1.0/networks?project=default', { name, type, config: {} }),
 });
 
 export const addRootDisk = (pool: string): Step => addDevice('root', 'disk', { path: '/', pool }, rootPoolOf);

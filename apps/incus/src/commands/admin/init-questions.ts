@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer, isIP } from 'node:net';
 import { hostname } from 'node:os';
@@ -141,24 +142,45 @@ async function askStorage(preseed: InitPreseed, client: IncusClient, server: Ser
     await askStoragePool(preseed, client, server, 'remote');
 }
 
+/** The network that is offered: a bridge for a single server, a mesh network for a new cluster. */
+type NetworkKind = Readonly<Record<'type' | 'name' | 'noun' | 'title' | 'question', string>>;
+
+const BRIDGE: NetworkKind = {
+  ...{ type: '', name: 'incusbr0', noun: 'bridge', title: 'network bridge' },
+  question: 'Would you like to create a new local network bridge?',
+};
+const MESH: NetworkKind = {
+  ...{ type: 'mesh', name: 'incusnet0', noun: 'network', title: 'network' },
+  question: 'Would you like to create a mesh network, which connects the instances of all members?',
+};
+
+/** The network is created before the cluster, so the daemon would miss VXLAN only after this command has ended. */
+async function canOfferMesh(client: IncusClient): Promise<boolean> {
+  if (!(await client.hasExtension('x_mesh_networks'))) return false;
+  const probe = ['--net', 'ip', 'link', 'add', 'probe', 'type', 'vxlan', 'id', '1', 'dstport', '4789'];
+  // Without root the probe fails for a different reason, and most kernels have VXLAN.
+  if (!/Unknown device type|not supported/.test(spawnSync('unshare', probe, { encoding: 'utf8' }).stderr ?? '')) return true;
+  printLine('A mesh network is not offered, because the kernel lacks the module "vxlan". You can create one later.');
+  return false;
+}
+
 async function askNetworking(preseed: InitPreseed, client: IncusClient): Promise<void> {
   const { devices } = preseed.profiles[0]!;
-  const create =
-    preseed.cluster === null && askBool('Would you like to create a new local network bridge? (yes/no) [default=yes]: ', 'yes');
-  if (!create) {
+  const kind = preseed.cluster === null ? BRIDGE : (await canOfferMesh(client)) ? MESH : undefined;
+  if (kind === undefined || !askBool(`${kind.question} (yes/no) [default=yes]: `, 'yes')) {
     if (!askBool('Would you like to use an existing bridge or host interface? (yes/no) [default=no]: ', 'no')) return;
     devices['eth0'] = askInterface();
     return;
   }
   for (;;) {
-    const name = askText('What should the new bridge be called? [default=incusbr0]: ', 'incusbr0', orThrow(networkNameError));
+    const name = askText(`What should the new ${kind.noun} be called? [default=${kind.name}]: `, kind.name, orThrow(networkNameError));
     const taken = (await ifFound(client.get(path`/1.0/networks/${name}`))) !== undefined;
     if (taken) {
-      printLine(`The requested network bridge "${name}" already exists. Please choose another name.`);
+      printLine(`The requested ${kind.title} "${name}" already exists. Please choose another name.`);
       continue;
     }
     devices['eth0'] = { type: 'nic', name: 'eth0', network: name };
-    preseed.networks.push(askBridge(name));
+    preseed.networks.push(askSubnets(name, kind));
     return;
   }
 }
@@ -175,7 +197,7 @@ function askInterface(): Record<string, string> {
   }
 }
 
-function askBridge(name: string): InitNetworksProjectPost {
+function askSubnets(name: string, { type, noun }: NetworkKind): InitNetworksProjectPost {
   const config: Record<string, string> = {};
   for (const [family, check] of [
     ['4', isIpv4Cidr],
@@ -188,9 +210,9 @@ function askBridge(name: string): InitNetworksProjectPost {
     });
     config[`ipv${family}.address`] = address;
     if (!given(address)) continue;
-    config[`ipv${family}.nat`] = String(askBool(`Would you like to NAT IPv${family} traffic on your bridge? [default=yes]: `, 'yes'));
+    config[`ipv${family}.nat`] = String(askBool(`Would you like to NAT IPv${family} traffic on your ${noun}? [default=yes]: `, 'yes'));
   }
-  return { name, type: '', description: '', config, Project: 'default' };
+  return { name, type, description: '', config, Project: 'default' };
 }
 
 /** True in an unprivileged container: then our own ids are few. */

@@ -39,11 +39,14 @@ const create = createVerb(KIND, {
 incus network create foo < config.yaml
     Create a new network called foo using the content of config.yaml.
 
+incus network create net0 --type mesh
+    Create one network for the instances of all cluster members
+
 incus network create bar network=baz --type ovn
     Create a new OVN network called bar using baz as its uplink network`,
   descriptionHelp: 'Network description',
   url: () => '/1.0/networks',
-  flags: { type: textFlag('Network type', { short: 't' }) },
+  flags: { type: textFlag('Network type (bridge|mesh|ovn|macvlan|sriov|physical)', { short: 't' }) },
   target: true,
   memberConfig: true,
   inputShape: 'NetworksPost',
