@@ -25,6 +25,7 @@ static const struct {
 	{ "copy", command_copy },
 	{ "datagrams", command_datagrams },
 	{ "dhcp", command_dhcp },
+	{ "echo", command_echo },
 	{ "enclose", command_enclose },
 	{ "ethtool", command_ethtool },
 	{ "exec", command_exec },

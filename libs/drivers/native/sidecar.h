@@ -24,6 +24,7 @@ int command_connect(int argc, char **argv);
 int command_console(int argc, char **argv);
 int command_datagrams(int argc, char **argv);
 int command_dhcp(int argc, char **argv);
+int command_echo(int argc, char **argv);
 int command_enclose(int argc, char **argv);
 int command_exec(int argc, char **argv);
 int command_fence(int argc, char **argv);

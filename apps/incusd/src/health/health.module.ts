@@ -8,6 +8,7 @@ import { Credentials } from './facts/credentials.js';
 import { HostFactsReader } from './facts/host-facts.js';
 import { InstanceTroubles } from './facts/instance-troubles.js';
 import { MemberSurvey } from './facts/member-survey.js';
+import { MeshFactsReader } from './facts/mesh-facts.js';
 import { OwnFacts } from './facts/own-facts.js';
 import { PoolUsage } from './facts/pool-usage.js';
 import { SnapshotAges } from './facts/snapshot-ages.js';
@@ -18,7 +19,18 @@ import { HealthService } from './health.service.js';
 @Module({
   imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule, ProtectionModule],
   controllers: [HealthController],
-  providers: [Credentials, HealthService, HostFactsReader, InstanceTroubles, MemberSurvey, OwnFacts, PoolUsage, SnapshotAges, Workload],
+  providers: [
+    Credentials,
+    HealthService,
+    HostFactsReader,
+    InstanceTroubles,
+    MemberSurvey,
+    MeshFactsReader,
+    OwnFacts,
+    PoolUsage,
+    SnapshotAges,
+    Workload,
+  ],
   exports: [Credentials, HealthService, InstanceTroubles, OwnFacts, Workload],
 })
 export class HealthModule {}

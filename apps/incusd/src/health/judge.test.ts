@@ -2,8 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from '@jest/globals';
 import type { LogMemberStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { WarningRecord } from '@incus/db/repositories/server/warnings.repository.js';
+import type { MeshProbe } from '@incus/drivers/network/mesh/mesh-probes.js';
 import { problemOf } from '../../../../test/fixtures/command-problem.js';
-import type { MemberFacts, PoolFacts } from '../member/member-facts.js';
+import type { MemberFacts, MeshFacts, PoolFacts } from '../member/member-facts.js';
 import type { BackupFacts, ScheduledJob } from './facts/backup-facts.js';
 import type { Answer, ClusterFacts, Credential, Member } from './facts/cluster-facts.js';
 import { faultTolerance } from '../member/fault-tolerance.js';
@@ -84,6 +85,17 @@ const etcdCertificate = (untilMs: number): ClusterFacts =>
 
 const withDisk = (source: string, isCritical: boolean): ClusterFacts =>
   onB({ host: { unrepaired: [], disks: [{ source, name: '/dev/x', problem: 'is bad', isCritical }] } });
+
+/** The members have the IDs 1 to 3. */
+const onMesh = (...ends: readonly Partial<MeshFacts>[]): ClusterFacts =>
+  cluster({
+    members: ['a', 'b', 'c'].map((name, at) => {
+      const own = { nodeId: at + 1, endpoint: `192.0.2.${at + 1}`, lacking: [], mtuMax: 1450, ...ends[at] };
+      return member(name, { answer: answer({ meshes: [{ project: 'shop', name: 'n', memberCount: 3, port: 4789, mtu: 1450, ...own }] }) });
+    }),
+  });
+const probed = (reaches: MeshProbe['reaches'], blocked: MeshProbe['blocked'] = []): Partial<MeshFacts> => ({ probe: { reaches, blocked } });
+const UFW = [{ port: 4789, chain: 'ip filter INPUT', remedy: ['ufw allow 4789/udp'] }];
 
 const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['three healthy members', cluster(), []],
@@ -181,6 +193,18 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['a volume without a schedule', backedUp({ uncovered: [{ ...job({ pool: 'p' }), instance: job({}) }] }), ['warning backup b']],
   ['the stored warning of a backup job', cluster(warning('backupFailed', ['instances', 'x'])), []],
   ['a stored warning of high severity', cluster(warning('uplinkDown', ['networks', 'n'])), ['warning warning b']],
+  ['a mesh with a probe that only one side has lost', onMesh(probed({ 2: 'none', 3: 'full' }), probed({ 1: 'full' })), []],
+  ['a mesh whose silent member has not reported', onMesh(probed({ 4: 'none' }, UFW)), []],
+  ['a mesh with a pair that is apart', onMesh({}, probed({ 3: 'none' })), ['critical mesh b']],
+  ['a mesh with a member behind a firewall', onMesh(probed({ 3: 'underlay' }), probed({ 3: 'underlay' })), ['critical mesh c']],
+  ['a mesh with a closed port', onMesh(probed({ 2: 'underlay' }), probed({ 1: 'underlay' }, UFW)), ['critical mesh b']],
+  ['a mesh that loses full packets', onMesh(probed({ 2: 'small' })), ['critical mesh a']],
+  ['a mesh with too large an MTU', onMesh(probed({ 2: 'small' }), { mtuMax: 1400 }), ['warning mesh b']],
+  ['a mesh member without an endpoint', onMesh({}, { endpoint: '' }), ['critical mesh b']],
+  ['a mesh on a single server', onMesh({ endpoint: '', memberCount: 1, mtuMax: 1400 }), []],
+  ['a mesh member of the other family', onMesh({ endpoint: '2001:db8::1' }), ['critical mesh a']],
+  ['a mesh member without an own address', onMesh({}, {}, { lacking: ['ipv4'] }), ['warning mesh c']],
+  ['a mesh that cannot be probed', onMesh({ probeFailure: 'why' }), ['warning mesh a']],
   ['a stored warning of low severity', cluster(warning('missingSwap')), []],
 ];
 

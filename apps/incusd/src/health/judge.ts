@@ -4,6 +4,7 @@ import type { Check } from './checks/check.js';
 import { expiry } from './checks/credentials.js';
 import { etcdQuota, hardware, unrepaired } from './checks/host.js';
 import { clocks, members, quorum, replicas, versions } from './checks/members.js';
+import { meshes } from './checks/meshes.js';
 import { healthChecks, instances, snapshots, unapplied, warnings } from './checks/objects.js';
 import { notifications } from './checks/notifications.js';
 import { placement } from './checks/placement.js';
@@ -27,6 +28,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   expiry,
   apply: unapplied,
   host: unrepaired,
+  mesh: meshes,
   replication,
   failover: failovers,
   placement,

@@ -1,6 +1,7 @@
 /** What a member reports about its own health. Members of different releases exchange this: add fields, and change none. */
 import type { Discrepancy } from '@incus/api/server/verification.js';
 import type { DiskFault } from '@incus/drivers/host/disks/disk-faults.js';
+import type { MeshProbe } from '@incus/drivers/network/mesh/mesh-probes.js';
 import type { LogCertificate, LogServiceState } from '@incus/cluster/ports/replicated-log.js';
 import type { ApplyFailure } from './apply-failures.js';
 
@@ -67,6 +68,26 @@ export interface HostFacts {
   readonly smartFailure?: string | undefined;
 }
 
+/** A mesh network that is up on a member. */
+export interface MeshFacts {
+  readonly project: string;
+  readonly name: string;
+  readonly nodeId: number;
+  /** All that have the network. */
+  readonly memberCount: number;
+  /** The member's tunnel address. Empty if it has announced none. */
+  readonly endpoint: string;
+  /** The subnets in which it has no address of its own. */
+  readonly lacking: readonly ('ipv4' | 'ipv6')[];
+  /** The UDP port that the tunnels use between the hosts. */
+  readonly port: number;
+  readonly mtu: number;
+  /** The largest MTU that its cluster interface allows. */
+  readonly mtuMax?: number | undefined;
+  readonly probe?: MeshProbe | undefined;
+  readonly probeFailure?: string;
+}
+
 export interface MemberFacts extends WorkloadFacts {
   /** The member's clock when it received the request and when it answered, in milliseconds since 1970. */
   readonly clock: { readonly receivedMs: number; readonly sentMs: number };
@@ -83,6 +104,8 @@ export interface MemberFacts extends WorkloadFacts {
   readonly etcd?: (LogServiceState & { readonly certificates: readonly LogCertificate[] }) | undefined;
   /** Absent before schema 24. */
   readonly host?: HostFacts;
+  /** Absent before schema 24. */
+  readonly meshes?: readonly MeshFacts[];
   /** The disk of the database. */
   readonly disk: Probed<DiskFacts>;
 }

@@ -7,6 +7,7 @@ import type { DiskFacts, MemberFacts } from '../../member/member-facts.js';
 import { StoreOf } from '../../store.port.js';
 import { measureDisk } from './database-disk.js';
 import { HostFactsReader } from './host-facts.js';
+import { MeshFactsReader } from './mesh-facts.js';
 import { PROBE_MS } from './patience.js';
 import { Probes } from './probes.js';
 import { Workload } from './workload.js';
@@ -23,16 +24,18 @@ export class OwnFacts {
     @Inject(Workload) private readonly workload: Workload,
     @TrustedClockOf private readonly trustedClock: TrustedClock,
     @Inject(HostFactsReader) private readonly host: HostFactsReader,
+    @Inject(MeshFactsReader) private readonly meshes: MeshFactsReader,
   ) {}
 
   async read(): Promise<MemberFacts> {
     const receivedMs = clock.nowMs();
     const { service } = this.store.log;
-    const [isCurrent = false, disk, workload, host, etcd] = await Promise.all([
+    const [isCurrent = false, disk, workload, host, meshes, etcd] = await Promise.all([
       within(this.store.log.readBarrier(), PROBE_MS),
       this.disk.run('database', () => measureDisk(this.settings.paths.databases)),
       this.workload.read(),
       this.host.read(),
+      this.meshes.read(),
       service?.inspect().then((state) => ({ ...state, certificates: service.certificates() })),
     ]);
     const { applied, commit, unapplied } = this.store.log.status();
@@ -41,6 +44,7 @@ export class OwnFacts {
       ...workload,
       disk,
       host,
+      meshes,
       etcd,
       clockJumpMs,
       replica: { isCurrent, applied, commit, unapplied },

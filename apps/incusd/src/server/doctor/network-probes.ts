@@ -33,7 +33,7 @@ export const networkProbes = (bridges: readonly Bridge[]): Probes => ({
       ['macvlan', 'MACVLAN', 'macvlan NICs'],
       ['ipvlan', 'IPVLAN', 'ipvlan NICs'],
       ['8021q', 'VLAN_8021Q', 'VLANs'],
-      ['vxlan', 'VXLAN', 'tunnels'],
+      ['vxlan', 'VXLAN', 'mesh networks and tunnels'],
       ['sch_htb', 'NET_SCH_HTB', 'limits.ingress'],
       ['act_police', 'NET_ACT_POLICE', 'limits.egress'],
     ]),

@@ -20,7 +20,7 @@ export interface FirewallRule {
   readonly expr: readonly Readonly<Record<string, unknown>>[];
 }
 
-/** A packet that is forwarded from or to a bridge. */
+/** A packet that is forwarded from or to a bridge, or that arrives for a tunnel. */
 export interface ForwardedPacket {
   readonly iif: string;
   readonly oif: string;
@@ -28,11 +28,13 @@ export interface ForwardedPacket {
   readonly isReply: boolean;
   /** The bridge's subnet: where the packet comes from, or goes to as a reply. */
   readonly subnet: IpInterface;
+  /** The destination port of a tunnel's packet, which comes from `subnet` and is not tracked. */
+  readonly udpPort?: number;
 }
 
 type Verdict = 'accept' | 'drop';
 
-/** @param rules The rules of the chain's table. A condition on anything but interfaces, subnets and connection state counts as not met. */
+/** @param rules The rules of the chain's table. A condition on anything but interfaces, subnets, ports and connection state counts as not met. */
 export function verdictOf(base: FirewallChain, rules: readonly FirewallRule[], packet: ForwardedPacket): Verdict {
   return verdictIn(base.name, rules, packet, 0) ?? (base.policy === 'drop' ? 'drop' : 'accept');
 }
@@ -92,8 +94,8 @@ interface Extension {
   readonly name: string;
 }
 
-const fulfils = ({ type, name }: Extension, { isReply }: ForwardedPacket): boolean =>
-  type === 'match' && (name === 'comment' || (name === 'conntrack' && isReply));
+const fulfils = ({ type, name }: Extension, { isReply, udpPort }: ForwardedPacket): boolean =>
+  type === 'match' && (name === 'comment' || (name === 'conntrack' && isReply) || (name === 'addrtype' && udpPort !== undefined));
 
 interface Match {
   readonly op: string;
@@ -111,9 +113,21 @@ function matches({ op, left, right }: Match, packet: ForwardedPacket): boolean {
   if (left.meta?.key === 'iifname') return isIn((value) => isNamed(iif, value));
   if (left.meta?.key === 'oifname') return isIn((value) => isNamed(oif, value));
   if (left.meta?.key === 'nfproto') return isIn((value) => value === `ipv${subnet.address.family}`);
+  const ofTunnel = packet.udpPort === undefined ? undefined : tunnelTest(left, packet.udpPort);
+  if (ofTunnel !== undefined) return isIn(ofTunnel);
   if (left.ct?.key === 'state') return isIn((value) => value === (isReply ? 'established' : 'new'));
   const isOurs = left.payload?.field === (isReply ? 'daddr' : 'saddr') && ['ip', 'ip6'].includes(left.payload.protocol);
   return isOurs && isIn((value) => covers(value, subnet));
+}
+
+function tunnelTest({ meta, ct, payload }: Match['left'], port: number): ((value: unknown) => boolean) | undefined {
+  if (ct?.key === 'state') return (value) => value === 'untracked';
+  if (['l4proto', 'protocol', 'nexthdr'].includes(meta?.key ?? payload?.field ?? '')) return (value) => value === 'udp' || value === 17;
+  if (payload?.field !== 'dport' || !['udp', 'th'].includes(payload.protocol)) return undefined;
+  return (value) => {
+    const [first, last] = (value as { readonly range?: readonly unknown[] } | null)?.range ?? [value, value];
+    return Number(first) <= port && port <= Number(last);
+  };
 }
 
 function valuesOf(right: unknown): readonly unknown[] {
@@ -126,7 +140,8 @@ const isNamed = (name: string, value: unknown): boolean =>
   typeof value === 'string' && (value.endsWith('*') ? name.startsWith(value.slice(0, -1)) : name === value);
 
 function covers(value: unknown, subnet: IpInterface): boolean {
-  const prefix = (value as { readonly prefix?: { readonly addr: string; readonly len: number } } | null)?.prefix;
+  const single = typeof value === 'string' ? { addr: value, len: value.includes(':') ? 128 : 32 } : undefined;
+  const prefix = single ?? (value as { readonly prefix?: { readonly addr: string; readonly len: number } } | null)?.prefix;
   const net = prefix === undefined ? undefined : parseCidr(`${prefix.addr}/${prefix.len}`);
   return net !== undefined && parseIp(prefix?.addr ?? '') !== undefined && net.prefix <= subnet.prefix && contains(net, subnet.address);
 }

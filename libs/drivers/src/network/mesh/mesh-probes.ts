@@ -1,0 +1,76 @@
+/** Pings the other members through the tunnels. Their kernels answer, and ACLs let the members' own addresses pass. */
+import { networkInterfaces } from 'node:os';
+import { answeredEchoes, type Echo } from '../../host/network/echo.js';
+import { parseCidr } from '../addresses/ip-address.js';
+import { type ArrivingPacket, type BlockedPort, blockedPorts } from '../firewall/blocked-ports.js';
+import { familyOf, type MeshPlan } from './mesh-plan.js';
+
+/** What a member answers, from the worst to the best: nothing, only outside the tunnel, only small packets, all. */
+export const REACHES = ['none', 'underlay', 'small', 'full'] as const;
+export type Reach = (typeof REACHES)[number];
+
+export interface MeshProbe {
+  /** By the IDs of the other members. It lacks those that cannot be probed, for lack of an address or a tunnel. */
+  readonly reaches: Readonly<Record<number, Reach>>;
+  /** Looked for only if a member does not answer. */
+  readonly blocked: readonly BlockedPort[];
+}
+
+const TUNNEL_MS = 1_200;
+const UNDERLAY_MS = 600;
+const SMALL_BYTES = 84;
+
+interface Path {
+  readonly plan: MeshPlan;
+  readonly nodeId: number;
+  readonly echoes: Readonly<Record<Exclude<Reach, 'none'>, Echo>>;
+}
+
+function pathsOf(plan: MeshPlan): Path[] {
+  const { members, own, tunnel, settings } = plan;
+  return members.flatMap(({ nodeId, ipv4, ipv6, endpoint }) => {
+    const address = (own?.ipv4 && ipv4) ?? (own?.ipv6 && ipv6);
+    if (!address || endpoint === undefined || tunnel?.remotes.has(nodeId) !== true) return [];
+    const [small, full] = [
+      { address, bytes: SMALL_BYTES },
+      { address, bytes: Math.max(SMALL_BYTES, settings.mtu) },
+    ];
+    return [{ plan, nodeId, echoes: { small, full, underlay: { address: endpoint.address, bytes: SMALL_BYTES } } }];
+  });
+}
+
+/** Takes milliseconds if all members answer, and otherwise two seconds, however many they are. @param skipped The IDs of members. */
+export async function probeMeshes(
+  sidecarPath: string,
+  plans: readonly MeshPlan[],
+  skipped: ReadonlySet<number>,
+): Promise<Map<MeshPlan, MeshProbe>> {
+  const paths = plans.flatMap(pathsOf).filter(({ nodeId }) => !skipped.has(nodeId));
+  const tunnelled = paths.flatMap(({ echoes }) => [echoes.small, echoes.full]);
+  const inside = await answeredEchoes(sidecarPath, tunnelled, TUNNEL_MS);
+  const silent = paths.filter(({ echoes }) => !inside.has(echoes.small) && !inside.has(echoes.full));
+  const plain = silent.map(({ echoes }) => echoes.underlay);
+  const [outside, blocked] = await Promise.all([answeredEchoes(sidecarPath, plain, UNDERLAY_MS), blockedPorts(silent.flatMap(arrivalsOf))]);
+  const reachOf = ({ echoes }: Path): Reach =>
+    (['full', 'small', 'underlay'] as const).find((reach) => inside.has(echoes[reach]) || outside.has(echoes[reach])) ?? 'none';
+  return new Map(
+    plans.map((plan) => {
+      const reaches = Object.fromEntries(paths.filter((path) => path.plan === plan).map((path) => [path.nodeId, reachOf(path)]));
+      const ports = silent.filter((path) => path.plan === plan).flatMap((path) => arrivalsOf(path).map(({ udpPort }) => udpPort));
+      return [plan, { reaches, blocked: blocked.filter(({ port }) => ports.includes(port)) }];
+    }),
+  );
+}
+
+/** The packets of a different member that this host's firewall must accept. */
+function arrivalsOf({ plan: { tunnel, own }, echoes }: Path): ArrivingPacket[] {
+  if (tunnel === undefined) return [];
+  const isUnderlay = ({ address }: { readonly address: string }): boolean => address === own?.endpoint?.address;
+  const [iif = ''] = Object.entries(networkInterfaces()).find(([, addresses]) => addresses?.some(isUnderlay)) ?? [];
+  return arrival(iif, echoes.underlay.address, tunnel.port);
+}
+
+function arrival(iif: string, source: string, udpPort: number): ArrivingPacket[] {
+  const subnet = parseCidr(`${source}/${familyOf(source) === 4 ? 32 : 128}`);
+  return subnet === undefined ? [] : [{ iif, oif: '', isReply: false, subnet, udpPort }];
+}
