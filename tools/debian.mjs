@@ -65,6 +65,7 @@ export const TEST_PACKAGES = [
   ...(/^ID=debian$/m.test(osRelease()) ? ['chromium'] : []),
   ...['etcd-server', 'etcd-client'],
   ...['lego', 'pebble'],
+  ...['wireguard-tools', 'wireguard-go'],
   // A complete OVN, with its switch in user space.
   ...['openvswitch-switch', 'ovn-central', 'ovn-host', 'ovn-ic', 'ovn-ic-db', 'ethtool'],
   // For the small VM.

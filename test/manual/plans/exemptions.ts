@@ -56,6 +56,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
     reason: 'Needs lists of instance types, LXCFS, an NVIDIA card or a CA. test/release/instance-settings.test.ts has stand-ins',
   },
   { page: 'docs/clusters/etcd.md', commands: /--etcd /, reason: 'Needs etcd. test/system/cluster-etcd.test.ts runs it against one' },
+  {
+    page: 'docs/networks/mesh-encryption.md',
+    commands: /^incus /,
+    reason: 'Needs members with networks of their own. test/release/mesh-encryption.test.ts runs such commands',
+  },
   { page: 'docs/access/identity.md', commands: /^fga /, reason: 'The client of OpenFGA is not packaged for Debian' },
   { page: 'docs/networks/networks.md', commands: /sriov/, reason: 'Needs a network card with SR-IOV' },
   {

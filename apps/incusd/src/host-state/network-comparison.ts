@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { ProcessIdentity } from '@incus/drivers/host/kernel/detached.js';
-import { hostNameOf, tunnelNameOf } from '@incus/drivers/network/links/host-names.js';
+import { hostNameOf, isWireguardName, tunnelNameOf } from '@incus/drivers/network/links/host-names.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../networks/network-drivers.port.js';
 import { NetworkMaker } from '../networks/reconcile/network-maker.js';
@@ -21,7 +21,7 @@ export class NetworkComparison {
 
   /** Whether an interface of the host belongs to a network. */
   has(name: string): boolean {
-    return this.here.all.map(hostNameOf).some((bridge) => bridge === name || tunnelNameOf(bridge) === name);
+    return isWireguardName(name) || this.here.all.map(hostNameOf).some((bridge) => bridge === name || tunnelNameOf(bridge) === name);
   }
 
   /** Calls `listener` with the helper processes of all networks now, and with those of each network that is applied later. */

@@ -51,6 +51,6 @@ export const migration: Migration = {
     FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE);
   CREATE INDEX mesh_ports_instance_id_idx ON mesh_ports (instance_id, network_id);
   CREATE TABLE mesh_endpoints (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, address TEXT NOT NULL,
-    mtu INTEGER NOT NULL, UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
+    mtu INTEGER NOT NULL, public_key TEXT NOT NULL, UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
   `,
 };

@@ -1,9 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type MeshPlan, meshPlan, underlayMtu } from '@incus/drivers/network/mesh/mesh-plan.js';
 import { type MeshProbe, probeMeshes } from '@incus/drivers/network/mesh/mesh-probes.js';
+import { isEncrypted } from '@incus/drivers/network/mesh/wireguard-plan.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { Settings } from '../../config/settings.js';
 import { within } from '../../deadline.js';
@@ -30,7 +32,11 @@ export class MeshFactsReader {
   ) {}
 
   async read(): Promise<MeshFacts[]> {
-    const networks = this.reconciler.isAtRest ? [] : this.here.all.filter((network) => capabilitiesOf(network).portsInDatabase);
+    const { isAtRest, failed } = this.reconciler;
+    // The check `apply` reports these, and their tunnels are not as recorded.
+    const isApplied = ({ project, name }: NetworkRecord): boolean =>
+      !failed.some((one) => one.type === 'network' && one.project === project && one.name === name);
+    const networks = isAtRest ? [] : this.here.all.filter((network) => capabilitiesOf(network).portsInDatabase && isApplied(network));
     const plans = this.store.readNow((view) =>
       networks.map((network) => meshPlan({ ...network, mesh: { self: this.thisMember.id, members: meshMembers(view, network.id) } })),
     );
@@ -53,7 +59,9 @@ function chosen(plans: readonly MeshPlan[]): MeshPlan[] {
   const all = plans
     .filter(({ tunnel, own }) => (tunnel?.remotes.size ?? 0) > 0 && (own?.ipv4 ?? own?.ipv6))
     .sort((a, b) => a.spec.id - b.spec.id);
-  const firsts = new Map(all.toReversed().map((plan) => [`${plan.tunnel?.port} ${plan.settings.mtu}`, plan]));
+  const firsts = new Map(
+    all.toReversed().map((plan) => [`${plan.tunnel?.port} ${plan.tunnel?.wireguard?.port} ${plan.settings.mtu}`, plan]),
+  );
   return [...new Set([...[...firsts.values()].sort((a, b) => a.spec.id - b.spec.id), ...all])].slice(0, PROBED_MAX);
 }
 
@@ -62,8 +70,8 @@ function factsOf({ spec, settings, self, members, own, tunnel }: MeshPlan): Mesh
     ...{ project: spec.project, name: spec.name, nodeId: self, memberCount: members.length },
     endpoint: own?.endpoint?.address ?? '',
     lacking: (['ipv4', 'ipv6'] as const).filter((field) => own !== undefined && settings[field] !== undefined && own[field] === null),
-    port: tunnel?.port ?? 0,
+    port: tunnel?.wireguard?.port ?? tunnel?.port ?? 0,
     mtu: settings.mtu,
-    mtuMax: own?.endpoint === undefined ? undefined : underlayMtu([own]),
+    mtuMax: own?.endpoint === undefined ? undefined : underlayMtu([own], isEncrypted(spec.config)),
   };
 }

@@ -18,6 +18,7 @@ import { StoreOf } from '../../store.port.js';
 import { withoutEmpty } from '../core/network-config.js';
 import { devicesOn } from '../core/network-devices.js';
 import { isNetworkUsed } from '../listing/network-users.js';
+import { requireMemberKeys } from '../mesh/mesh-keys.js';
 import { requireMeshSubnets, withGrantedSubnets } from '../mesh/mesh-subnets.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { OverlayNetworks } from '../ovn/overlay-networks.js';
@@ -52,6 +53,7 @@ export class NetworkConfigChecks {
     driver.validate(name, asked);
     requireKnownToMembers(this.peers.gate, network.type, former, asked);
     if (usesOpenVSwitch(asked) !== usesOpenVSwitch(former)) await this.store.read((view) => this.requireIdle(view, network));
+    this.store.readNow((view) => requireMemberKeys(view, former, asked));
     this.store.readNow((view) => demandNetworkReferences(view, caller, project, asked, former));
     const taken = this.store.readNow(networkSubnets).filter((subnet) => !Object.values(former).includes(subnet));
     const granted = this.store.readNow((view) => withGrantedSubnets(view, { ...network, config: asked }, false));

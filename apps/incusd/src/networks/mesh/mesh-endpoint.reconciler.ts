@@ -12,13 +12,14 @@ import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
+import { ownPublicKey } from './mesh-keys.js';
 
-/** For a new MTU of the interface, or a new address of the member's host name. */
+/** For a new MTU of the interface, a new address of the member's host name, a lost key, or new packages. */
 const LOOK_MS = 60_000;
 const RETRY_MS = 2_000;
-const TABLES: ReadonlySet<string> = new Set(['networks_nodes', 'nodes', 'nodes_identities']);
+const TABLES: ReadonlySet<string> = new Set(['mesh_endpoints', 'networks_config', 'networks_nodes', 'nodes', 'nodes_identities']);
 
-/** Stores where this member receives tunnel packets, while the cluster has a mesh network. */
+/** Stores where this member receives tunnel packets, and its public key, while the cluster has a mesh network. */
 @Injectable()
 export class MeshEndpointReconciler {
   private readonly passes = new Loop(
@@ -53,14 +54,15 @@ export class MeshEndpointReconciler {
     const { id: nodeId, isWitness } = this.thisMember;
     if (nodeId === 0 || isWitness || !this.store.readNow(hasMeshes)) return;
     this.passes.after(LOOK_MS);
-    const endpoint = { nodeId, ...(await this.measure()) };
+    const publicKey = await ownPublicKey(this.settings, nodeId, this.store.readNow(listMeshEndpoints));
+    const endpoint = { nodeId, ...(await this.measure()), publicKey };
     const stored = this.store.readNow(listMeshEndpoints).find((one) => one.nodeId === nodeId);
     if (isDeepStrictEqual({ ...stored }, endpoint)) return;
     // The server may have joined a cluster, and has a different ID there.
     await this.store.transaction(async (tx) => void (this.thisMember.id === nodeId && putMeshEndpoint(tx, endpoint)));
   }
 
-  private async measure(): Promise<Omit<MeshEndpoint, 'nodeId'>> {
+  private async measure(): Promise<Pick<MeshEndpoint, 'address' | 'mtu'>> {
     const { host } = splitHostPort(this.thisMember.address);
     const address = host === '' ? '' : canonicalValue((await lookup(host)).address);
     const mtu = this.settings.fake ? MTU_DEFAULT : await mtuAt(address);

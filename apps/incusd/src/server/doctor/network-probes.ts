@@ -3,6 +3,7 @@ import { failure, ok, type Outcome, probePrograms, type Probes, warning } from '
 import { probeModules } from '@incus/drivers/host/checks/module-check.js';
 import { blockedForwarding } from '@incus/drivers/network/bridge/blocked-forwarding.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
+import { wireguardLack } from '@incus/drivers/network/mesh/wireguard-support.js';
 
 type Bridge = Pick<NetworkSpec, 'id' | 'name' | 'config'>;
 
@@ -15,6 +16,7 @@ export const networkProbes = (bridges: readonly Bridge[]): Probes => ({
   nftables: () => probePrograms(['nft'], 'NAT, ACLs and forwards', failure),
   forwarding: () => probeForwarding(bridges),
   dnsmasq: () => probePrograms(['dnsmasq'], 'DHCP and DNS on bridges', failure),
+  wireguard: probeWireguard,
   'network-modules': () =>
     probeModules(
       [
@@ -38,6 +40,11 @@ export const networkProbes = (bridges: readonly Bridge[]): Probes => ({
       ['act_police', 'NET_ACT_POLICE', 'limits.egress'],
     ]),
 });
+
+async function probeWireguard(): Promise<Outcome> {
+  const lack = await wireguardLack();
+  return lack ? warning(`Mesh networks cannot be encrypted: ${lack.reason}`, lack.advice) : ok('Mesh networks can be encrypted');
+}
 
 async function probeForwarding(bridges: readonly Bridge[]): Promise<Outcome> {
   if ((await findProgram('nft')) === undefined) return warning('The firewall cannot be read without nft', '');

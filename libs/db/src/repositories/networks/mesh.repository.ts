@@ -35,6 +35,8 @@ export interface MeshEndpoint {
   readonly address: string;
   /** Of the interface with that address. */
   readonly mtu: number;
+  /** For WireGuard. Empty on a member that cannot encrypt. */
+  readonly publicKey: string;
 }
 
 export const hasMeshes = (view: View): boolean => view.get('SELECT 1 FROM networks WHERE type = ?', MESH_NETWORK_TYPE.code) !== undefined;
@@ -122,9 +124,14 @@ export const hasOlderNamesake = (view: View, project: string): boolean =>
   undefined;
 
 export const listMeshEndpoints = (view: View): MeshEndpoint[] =>
-  view.all('SELECT node_id AS nodeId, address, mtu FROM mesh_endpoints ORDER BY node_id');
+  view.all('SELECT node_id AS nodeId, address, mtu, public_key AS publicKey FROM mesh_endpoints ORDER BY node_id');
 
-export function putMeshEndpoint(tx: Tx, { nodeId, address, mtu }: MeshEndpoint): void {
-  if (tx.run('UPDATE mesh_endpoints SET address = ?, mtu = ? WHERE node_id = ?', address, mtu, nodeId).changes > 0) return;
-  tx.run('INSERT INTO mesh_endpoints (id, node_id, address, mtu) VALUES (?, ?, ?, ?)', tx.nextId('mesh_endpoints'), nodeId, address, mtu);
+export function putMeshEndpoint(tx: Tx, { nodeId, address, mtu, publicKey }: MeshEndpoint): void {
+  const values = [address, mtu, publicKey, nodeId];
+  if (tx.run('UPDATE mesh_endpoints SET address = ?, mtu = ?, public_key = ? WHERE node_id = ?', ...values).changes > 0) return;
+  tx.run(
+    'INSERT INTO mesh_endpoints (id, address, mtu, public_key, node_id) VALUES (?, ?, ?, ?, ?)',
+    tx.nextId('mesh_endpoints'),
+    ...values,
+  );
 }

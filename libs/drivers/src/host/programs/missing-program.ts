@@ -10,6 +10,8 @@ const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
   ['nftables', /^nft$/],
   ['iptables', /^ip6?tables/],
   ['dnsmasq-base', /^dnsmasq$/],
+  ['wireguard-tools', /^wg$/],
+  ['wireguard-go', /^wireguard-go$/],
   ['rsync', /^rsync$/],
   ['skopeo', /^skopeo$/],
   ['umoci', /^umoci$/],

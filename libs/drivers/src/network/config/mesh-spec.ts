@@ -19,7 +19,7 @@ export interface MeshPort extends MeshAddresses {
 export interface MeshMember extends MeshAddresses {
   readonly nodeId: number;
   /** Where it receives tunnel packets. Undefined until it has announced that. The address is empty outside a cluster. */
-  readonly endpoint: { readonly address: string; readonly mtu: number } | undefined;
+  readonly endpoint: { readonly address: string; readonly mtu: number; readonly publicKey?: string } | undefined;
 }
 
 export interface MeshSpec {

@@ -9,3 +9,11 @@ export const hostNameOf = ({ project = 'default', name }: { readonly project?: s
 
 /** The VXLAN interface of a mesh network's bridge. */
 export const tunnelNameOf = (bridge: string): string => hashed('mvx', bridge);
+
+/** A WireGuard interface of mesh networks. wireguard-go needs a name that is unique across network namespaces. */
+export const wireguardNameOf = (publicKey: string, port: number): string =>
+  `${hashed('mwg', publicKey).slice(0, 11)}${port.toString(16).padStart(4, '0')}`;
+
+export const isWireguardName = (name: string): boolean => /^mwg[0-9a-f]{12}$/.test(name);
+
+export const sharesWireguardPort = (one: string, other: string): boolean => one.slice(11) === other.slice(11);

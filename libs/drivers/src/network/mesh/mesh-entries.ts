@@ -17,13 +17,16 @@ interface Entries {
   readonly neighbours: Set<string>;
 }
 
+/** A link-local address needs its interface. */
+const destination = (address: string, via: string | undefined): string => `dst ${address}${via === undefined ? '' : ` via ${via}`}`;
+
 function entriesOf({ tunnel }: MeshPlan, ports: Iterable<Located>): Entries {
   const entries: Entries = { bridged: new Set(), tunnelled: new Set(), neighbours: new Set() };
   for (const port of ports) {
     const remote = tunnel?.remotes.get(port.nodeId);
     if (remote === undefined) continue;
     entries.bridged.add(port.hwaddr);
-    entries.tunnelled.add(`${port.hwaddr} dst ${remote}`);
+    entries.tunnelled.add(`${port.hwaddr} ${destination(remote, tunnel?.wireguard?.name)}`);
     for (const address of addressesOf(port)) entries.neighbours.add(`${address} lladdr ${port.hwaddr}`);
   }
   return entries;
@@ -31,7 +34,8 @@ function entriesOf({ tunnel }: MeshPlan, ports: Iterable<Located>): Entries {
 
 function allEntries(plan: MeshPlan, ports: Iterable<Located>): Entries {
   const entries = entriesOf(plan, [...plan.members, ...ports]);
-  for (const remote of plan.tunnel?.remotes.values() ?? []) entries.tunnelled.add(`${FLOOD} dst ${remote}`);
+  for (const remote of plan.tunnel?.remotes.values() ?? [])
+    entries.tunnelled.add(`${FLOOD} ${destination(remote, plan.tunnel?.wireguard?.name)}`);
   return entries;
 }
 
@@ -39,10 +43,10 @@ async function presentEntries({ bridge, tunnel }: MeshPlan): Promise<Entries> {
   const [forwarding, [neighbours = []]] = (await Promise.all([
     tunnel === undefined ? [] : forwardingEntries(tunnel.name),
     ipShow([`neigh show dev ${bridge} nud permanent`]),
-  ])) as [{ mac: string; dst?: string; state?: string }[], { dst: string; lladdr: string }[][]];
+  ])) as [{ mac: string; dst?: string; viaIf?: string; state?: string }[], { dst: string; lladdr: string }[][]];
   return {
     bridged: new Set(forwarding.filter(({ dst, state }) => dst === undefined && state === 'static').map(({ mac }) => mac)),
-    tunnelled: new Set(forwarding.flatMap(({ mac, dst }) => (dst === undefined ? [] : [`${mac} dst ${dst}`]))),
+    tunnelled: new Set(forwarding.flatMap(({ mac, dst, viaIf }) => (dst === undefined ? [] : [`${mac} ${destination(dst, viaIf)}`]))),
     neighbours: new Set(neighbours.map(({ dst, lladdr }) => `${dst} lladdr ${lladdr}`)),
   };
 }

@@ -35,8 +35,8 @@ export function meshRuleset(plan: MeshPlan): string {
   const lines = [
     ...clearLines(bridge),
     `table inet ${NFT_TABLE} {`,
-    ...named('meshraw', 'prerouting priority -300', tunnel ? [`${outer(tunnel, 'daddr', [tunnel.local])} notrack`] : []),
-    ...named('meshrawout', 'output priority -300', tunnel ? [`${outer(tunnel, 'saddr', [tunnel.local])} notrack`] : []),
+    ...named('meshraw', 'prerouting priority -300', tunnel ? untracked(tunnel, 'daddr') : []),
+    ...named('meshrawout', 'output priority -300', tunnel ? untracked(tunnel, 'saddr') : []),
     ...named('meshin', 'input priority -10', [...(tunnel ? fromMembersOnly(tunnel) : []), ...ownDnsRules(plan)]),
     ...named('meshfwd', 'forward priority -10', isolationRules(plan)),
     ...named('meshegress', 'forward priority filter', policy ? innerAcl(plan, policy, 'egress') : []),
@@ -71,13 +71,30 @@ const memberSets = ({ members }: MeshPlan): (readonly [ip: string, set: string])
 const packetsOf = ({ port, vni }: MeshTunnel): string => `udp dport ${port} @th,96,24 ${vni}`;
 
 const outer = (tunnel: MeshTunnel, side: 'saddr' | 'daddr', addresses: readonly string[]): string =>
-  `${packetsOf(tunnel)} ${familyOf(tunnel.local) === 4 ? 'ip' : 'ip6'} ${side} { ${addresses.join(', ')} }`;
+  `${packetsOf(tunnel)} ${withAddress(side, addresses)}`;
+
+const withAddress = (side: 'saddr' | 'daddr', addresses: readonly string[]): string =>
+  `${familyOf(addresses[0] ?? '') === 4 ? 'ip' : 'ip6'} ${side} { ${[...new Set(addresses)].join(', ')} }`;
+
+function untracked(tunnel: MeshTunnel, side: 'saddr' | 'daddr'): string[] {
+  const { wireguard, local } = tunnel;
+  const ofWireguard = wireguard && `udp sport ${wireguard.port} udp dport ${wireguard.port} ${withAddress(side, [wireguard.own.endpoint])}`;
+  return [outer(tunnel, side, [local]), ...(ofWireguard === undefined ? [] : [ofWireguard])].map((packets) => `${packets} notrack`);
+}
+
+/** NAT would give a guest's packet the address of this member. */
+function notFromGuests(tunnel: MeshTunnel): string[] {
+  const { wireguard, local, remotes } = tunnel;
+  const toMembers = withAddress('daddr', wireguard?.endpoints ?? [local, ...remotes.values()]);
+  return [packetsOf(tunnel), ...(wireguard ? [`udp dport ${wireguard.port}`] : [])].map((packets) => `${packets} ${toMembers} drop`);
+}
 
 /** A guest can claim a member's address, but the route to that address does not lead to the guest. */
 function fromMembersOnly(tunnel: MeshTunnel): string[] {
   const { local, remotes } = tunnel;
   const ip = familyOf(local) === 4 ? 'ip' : 'ip6';
-  const accepted = `${outer(tunnel, 'saddr', [...new Set(remotes.values())])} ${ip} daddr ${local} fib saddr . iif oif exists accept`;
+  const arrival = tunnel.wireguard ? `iifname "${tunnel.wireguard.name}"` : 'fib saddr . iif oif exists';
+  const accepted = `${outer(tunnel, 'saddr', [...new Set(remotes.values())])} ${ip} daddr ${local} ${arrival} accept`;
   return [...(remotes.size === 0 ? [] : [accepted]), `${packetsOf(tunnel)} drop`];
 }
 
@@ -100,8 +117,7 @@ function isolationRules({ bridge, settings, tunnel }: MeshPlan): string[] {
   });
   const hidden = FAMILIES.filter(({ field }) => settings[field] !== undefined && settings[field].nat !== 'off');
   return [
-    // NAT would give a guest's packet the address of this member.
-    ...(tunnel === undefined ? [] : [`${outer(tunnel, 'daddr', [...new Set([tunnel.local, ...tunnel.remotes.values()])])} drop`]),
+    ...(tunnel === undefined ? [] : notFromGuests(tunnel)),
     `${inner(bridge)} accept`,
     ...ofFamilies,
     'ct status dnat accept',

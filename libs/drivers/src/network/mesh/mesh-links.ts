@@ -54,7 +54,7 @@ export async function convergeTunnel(plan: MeshPlan): Promise<void> {
   const { name, vni, port, local } = tunnel;
   if (!isAsWanted(await ownTunnel(bridge), tunnel, memberMac(plan.self))) {
     await removeTunnel(bridge);
-    const vxlan = `vxlan id ${vni} dstport ${port} local ${local} nolearning`;
+    const vxlan = `vxlan id ${vni} dstport ${port} local ${local} ${tunnel.wireguard ? `dev ${tunnel.wireguard.name} ` : ''}nolearning`;
     await addLinks([`link add name ${name} address ${memberMac(plan.self)} mtu ${TUNNEL_MTU} type ${vxlan}`]).catch((error: unknown) => {
       throw faultFrom('Failed to create the tunnel', error);
     });
@@ -76,6 +76,13 @@ export async function removeTunnel(bridge: string): Promise<void> {
   if ((await ownTunnel(bridge)) !== undefined) await ipBatch([`link del dev ${tunnelNameOf(bridge)}`]);
 }
 
+/** Leaves a tunnel that is bound to a WireGuard interface. */
+export async function removePlainTunnel(bridge: string): Promise<void> {
+  if (lowerLinkOf(await ownTunnel(bridge)) === undefined) await removeTunnel(bridge);
+}
+
+const lowerLinkOf = (link: IpLink | undefined): unknown => link?.linkinfo?.info_data?.['link'];
+
 /** What the tunnel lacks, as sentences. */
 export async function tunnelFaults({ bridge, tunnel, self }: MeshPlan): Promise<string[]> {
   if (tunnel === undefined) return [];
@@ -93,7 +100,8 @@ async function ownTunnel(bridge: string): Promise<IpLink | undefined> {
   throw new Fault('internal', `Network interface ${quote(name)} already exists`);
 }
 
-function isAsWanted(link: IpLink | undefined, { vni, port, local }: MeshTunnel, hwaddr: string): boolean {
+function isAsWanted(link: IpLink | undefined, { vni, port, local, wireguard }: MeshTunnel, hwaddr: string): boolean {
+  if (lowerLinkOf(link) !== wireguard?.name) return false;
   const data = link?.linkinfo?.info_data ?? {};
   return (
     link?.address === hwaddr && data['id'] === vni && data['port'] === port && data[familyOf(local) === 4 ? 'local' : 'local6'] === local

@@ -5,6 +5,7 @@ import type { MeshAddresses, MeshMember } from '../config/mesh-spec.js';
 import type { NetworkSpec } from '../driver.js';
 import { hostNameOf, tunnelNameOf } from '../links/host-names.js';
 import { VXLAN_PORT } from './mesh-rules.js';
+import { isEncrypted, wireguardPayload, type WireguardPlan, wireguardPlan } from './wireguard-plan.js';
 
 /** The VXLAN interface of a member that has an endpoint. */
 export interface MeshTunnel {
@@ -15,6 +16,8 @@ export interface MeshTunnel {
   readonly local: string;
   /** The addresses of the other members, by their IDs. */
   readonly remotes: ReadonlyMap<number, string>;
+  /** With `mesh.encrypted`: the interface that `local` and `remotes` are on. */
+  readonly wireguard?: WireguardPlan;
 }
 
 /** What a mesh network is on this member, apart from the ports of NICs. */
@@ -27,7 +30,7 @@ export interface MeshPlan {
   /** Without addresses outside the subnets. */
   readonly members: readonly MeshMember[];
   readonly own: MeshMember | undefined;
-  /** Undefined outside a cluster. */
+  /** Undefined outside a cluster, and on an encrypted network until this member has a key. */
   readonly tunnel: MeshTunnel | undefined;
 }
 
@@ -46,7 +49,7 @@ export function meshPlan(spec: NetworkSpec): MeshPlan {
   const own = members.find(({ nodeId }) => nodeId === self);
   const settings: BridgeSettings = {
     ...base,
-    mtu: Number(config['bridge.mtu']) || underlayMtu(members),
+    mtu: Number(config['bridge.mtu']) || underlayMtu(members, isEncrypted(config)),
     otherAddresses: [own?.ipv4 && `${own.ipv4}/32`, own?.ipv6 && `${own.ipv6}/128`].filter((address) => typeof address === 'string'),
     isReservedOnly: true,
     servesHostNames: project === 'default' ? base.servesHostNames : isTrue(config['dns.include_hosts']),
@@ -57,21 +60,28 @@ export function meshPlan(spec: NetworkSpec): MeshPlan {
 }
 
 /** The largest packet that all members can send to each other without fragments. */
-export function underlayMtu(members: readonly MeshMember[]): number {
-  const limits = members.flatMap(({ endpoint }) => (endpoint === undefined ? [] : [endpoint.mtu - OVERHEAD[familyOf(endpoint.address)]]));
-  return limits.length === 0 ? MTU_DEFAULT - OVERHEAD[4] : Math.max(MTU_MIN, Math.min(...limits));
+export function underlayMtu(members: readonly MeshMember[], withWireguard: boolean): number {
+  const within = (mtu: number, family: 4 | 6): number =>
+    withWireguard ? wireguardPayload(mtu, family) - OVERHEAD[6] : mtu - OVERHEAD[family];
+  const limits = members.flatMap(({ endpoint }) => (endpoint === undefined ? [] : [within(endpoint.mtu, familyOf(endpoint.address))]));
+  return limits.length === 0 ? within(MTU_DEFAULT, 4) : Math.max(MTU_MIN, Math.min(...limits));
 }
 
 export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);
 
 function tunnelOf(spec: NetworkSpec, members: readonly MeshMember[], own: MeshMember | undefined): MeshTunnel | undefined {
   const local = own?.endpoint?.address ?? '';
-  if (local === '') return undefined;
+  if (own === undefined || local === '') return undefined;
   const remotes = members.flatMap(({ nodeId, endpoint: { address } = { address: '' } }) =>
     address === '' || address === local || familyOf(address) !== familyOf(local) ? [] : [[nodeId, address] as const],
   );
   const [vni, port] = [(VNI_BASE + spec.id) % 2 ** 24, Number(spec.config['mesh.port']) || VXLAN_PORT];
-  return { name: tunnelNameOf(hostNameOf(spec)), vni, port, local, remotes: new Map(remotes) };
+  const plain = { name: tunnelNameOf(hostNameOf(spec)), vni, port, local, remotes: new Map(remotes) };
+  if (!isEncrypted(spec.config)) return plain;
+  const others = members.filter(({ nodeId }) => plain.remotes.has(nodeId));
+  const wireguard = wireguardPlan(spec.config, own, others);
+  const inner = new Map(wireguard?.peers.map(({ nodeId, address }) => [nodeId, address]));
+  return wireguard && { ...plain, local: wireguard.own.address, remotes: inner, wireguard };
 }
 
 /** A new subnet is applied to one member before the database has the new addresses. */

@@ -63,11 +63,13 @@ export async function probeMeshes(
 }
 
 /** The packets of a different member that this host's firewall must accept. */
-function arrivalsOf({ plan: { tunnel, own }, echoes }: Path): ArrivingPacket[] {
+function arrivalsOf({ plan: { tunnel, own }, nodeId, echoes }: Path): ArrivingPacket[] {
   if (tunnel === undefined) return [];
   const isUnderlay = ({ address }: { readonly address: string }): boolean => address === own?.endpoint?.address;
   const [iif = ''] = Object.entries(networkInterfaces()).find(([, addresses]) => addresses?.some(isUnderlay)) ?? [];
-  return arrival(iif, echoes.underlay.address, tunnel.port);
+  const { wireguard, port, remotes } = tunnel;
+  const inner = wireguard === undefined ? [] : arrival(wireguard.name, remotes.get(nodeId) ?? '', port);
+  return [...arrival(iif, echoes.underlay.address, wireguard?.port ?? port), ...inner];
 }
 
 function arrival(iif: string, source: string, udpPort: number): ArrivingPacket[] {

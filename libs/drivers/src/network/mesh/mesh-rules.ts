@@ -8,6 +8,7 @@ import { BRIDGE_RULES, checkNetworkName } from '../bridge/bridge-rules.js';
 import { BRIDGE_TEXTS } from '../bridge/bridge-texts.js';
 import { BGP_PEER_RULES, BGP_PEER_TEXTS, checkBgpPeers } from '../config/bgp-peers.js';
 import { keysBelow } from '../network-type.js';
+import { WIREGUARD_PORT } from './wireguard-plan.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -44,15 +45,22 @@ export const MESH_RULES: KeyRules = {
   'dns.search': safe(is.optional(is.listOf(domain))),
   'ipv4.dhcp.expiry': safe(is.optional(leaseTime)),
   'ipv6.dhcp.expiry': safe(is.optional(leaseTime)),
+  'mesh.encrypted': safe(is.optional(is.isBool)),
+  'mesh.encryption.port': guarded(NEVER, is.optional(is.inRange(1, 65535))),
   'mesh.port': guarded(NEVER, is.optional(is.inRange(1, 65535))),
 };
 
 const OWN_TEXTS: KeyTexts = {
-  'bridge.mtu': ['MTU, in bytes.', "the smallest MTU of the members' cluster interfaces, less 50, or 70 over IPv6"],
+  'bridge.mtu': [
+    'MTU, in bytes.',
+    "the smallest MTU of the members' cluster interfaces, less 50, or 70 over IPv6; about 80 less with `mesh.encrypted`",
+  ],
   'dns.include_hosts': ['DNS also has the names in `/etc/hosts` of the host.', '`true` in the default project, otherwise `false`'],
   'dns.mode': ['`managed`: instances are known by their names; `none`: no DNS names.', '`managed`'],
   'ipv4.dhcp.ranges': ['IPv4 addresses that NICs without `ipv4.address` get, as `FIRST-LAST`, separated by commas.', 'all'],
   'ipv6.dhcp.ranges': ['The same for IPv6, with `ipv6.dhcp.stateful`.', 'all'],
+  'mesh.encrypted': ['Encrypts the tunnels with WireGuard.', '`false`'],
+  'mesh.encryption.port': ['UDP port of WireGuard, with `mesh.encrypted`.', `\`${WIREGUARD_PORT}\``],
   'mesh.port': ['UDP port of the VXLAN tunnels.', `\`${VXLAN_PORT}\``],
 };
 

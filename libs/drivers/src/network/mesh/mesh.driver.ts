@@ -16,13 +16,15 @@ import { hostNameOf } from '../links/host-names.js';
 import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
 import { MeshDnsmasq } from './mesh-dnsmasq.js';
+import { MeshEncryption } from './mesh-encryption.js';
 import { changePortEntries, convergeEntries, entryFaults } from './mesh-entries.js';
 import { meshClearRuleset, meshRuleset } from './mesh-firewall.js';
 import { meshLeases, reservedAddresses } from './mesh-leases.js';
-import { convergeRoutes, convergeTunnel, removeTunnel, requireFreeSubnets, tunnelFaults } from './mesh-links.js';
+import { convergeRoutes, removeTunnel, requireFreeSubnets, tunnelFaults } from './mesh-links.js';
 import { GATEWAY_MAC } from './mesh-macs.js';
 import { type MeshPlan, meshPlan, withinSubnets } from './mesh-plan.js';
 import { checkMeshConfig } from './mesh-rules.js';
+import { isEncrypted } from './wireguard-plan.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -45,6 +47,7 @@ interface Applied {
 export class MeshDriver implements NetworkDriver {
   readonly type = 'mesh';
   private readonly host: ManagedBridges;
+  private readonly encryption: MeshEncryption;
   /** By the name of the bridge. */
   private readonly applied = new Map<string, Applied>();
   /** The bridge of each network that is up or being started, by its ID. */
@@ -52,6 +55,7 @@ export class MeshDriver implements NetworkDriver {
 
   constructor(private readonly options: HostOptions & { readonly mesh: MeshAccess }) {
     this.host = new ManagedBridges(options, (bridge) => this.removeAdditions(bridge));
+    this.encryption = new MeshEncryption(options.varDir);
   }
 
   checkName(name: string): void {
@@ -138,6 +142,7 @@ export class MeshDriver implements NetworkDriver {
       const applied = this.applied.get(bridge);
       if (applied === undefined) return ['The network is not applied'];
       const ofLinks = [...(await this.host.faults(bridge, applied.plan.settings)), ...(await tunnelFaults(applied.plan))];
+      ofLinks.push(...(await this.encryption.faults(applied.plan)));
       return ofLinks.length > 0 ? ofLinks : entryFaults(applied.plan, applied.ports.values());
     });
   }
@@ -170,10 +175,13 @@ export class MeshDriver implements NetworkDriver {
     return this.host.locked(bridge, () => this.host.locked(renamed, () => this.host.rename(bridge, renamed)));
   }
 
-  private async convergePlan(plan: MeshPlan): Promise<void> {
-    const { bridge, settings } = plan;
-    const ruleset = meshRuleset(plan);
+  private async convergePlan(wanted: MeshPlan): Promise<void> {
+    const { bridge, settings } = wanted;
     const former = this.applied.get(bridge);
+    // After a failure, the next change of a port would bring the plain tunnel back.
+    if (former !== undefined && isEncrypted(wanted.spec.config) && !isEncrypted(former.plan.spec.config)) this.applied.delete(bridge);
+    const plan = await this.encryption.prepare(wanted);
+    const ruleset = meshRuleset(plan);
     // A route that the host has got since must not take a running network down.
     if (!isDeepStrictEqual(subnetsOf(former?.plan), subnetsOf(plan))) await requireFreeSubnets(plan);
     if (former !== undefined) former.isDoubtful = true;
@@ -182,7 +190,7 @@ export class MeshDriver implements NetworkDriver {
       const isNewLink = await this.host.convergeLink(bridge, settings, GATEWAY_MAC, ruleset);
       if (policyOf(plan.spec) !== undefined) await filterBridge(bridge);
       await convergeRoutes(plan);
-      await convergeTunnel(plan);
+      await this.encryption.convergeTunnel(plan);
       const [ports, dnsmasq] = [this.portsOf(plan), new MeshDnsmasq(this.host, plan)];
       await convergeEntries(plan, ports);
       await dnsmasq.converge(ports, isNewLink);
@@ -197,6 +205,7 @@ export class MeshDriver implements NetworkDriver {
   private async removeAdditions(bridge: string): Promise<void> {
     this.applied.delete(bridge);
     await removeTunnel(bridge);
+    await this.encryption.removeUnused();
     await ownRules.remove([ownerOf(bridge)], meshClearRuleset(bridge));
   }
 
