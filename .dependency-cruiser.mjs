@@ -25,7 +25,7 @@ const orders = {
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings changes files web-pages networks storage buckets drivers images
     instances host-state profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
-    healing reboots protection health notifications support metrics usage-history cluster-log metadata`,
+    healing floating reboots protection health notifications support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
   'apps/incusd/src/apply': 'core kinds',
   'apps/incusd/src/backup-repositories': 'core jobs restoring server making upkeep',
@@ -38,7 +38,7 @@ const orders = {
     create rebuild exports snapshots in-place migration startup recover logs access console exec files metadata nbd disk-views nvram
     debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
-  'apps/incusd/src/networks': `core state rules watches integrations mesh reconcile ovn address-sets acls forwards load-balancers peers
+  'apps/incusd/src/networks': `core state rules watches integrations mesh listeners reconcile ovn address-sets acls forwards load-balancers peers
     nics leases dns zones bgp listing lifecycle`,
   'apps/incusd/src/replication': 'core sending holding receiving moving',
   'apps/incusd/src/storage': `core snapshots migration exports pools custom-volumes daemon-storage volume-files volume-snapshots
@@ -55,7 +55,7 @@ const orders = {
   'libs/drivers/src/instance': 'spec capabilities uefi lease nics proxies lxc qemu fake',
   'libs/drivers/src/instance/qemu':
     'monitor options firmware host hardware agent devices block command-line nbd process hotplug migration lifecycle',
-  'libs/drivers/src/network': 'links addresses config firewall bridge mesh parent ovn fake',
+  'libs/drivers/src/network': 'links addresses config firewall floating bridge mesh parent ovn fake',
   'libs/drivers/src/storage':
     'transport contract config programs layout trees block tree-driver dir btrfs zfs lvm lvmcluster ceph cephfs cephobject rbd fake',
   'libs/scheduler/src': 'starlark',

@@ -17,6 +17,7 @@ import { GuestApiModule } from './guest-api/guest-api.module.js';
 import { Upgrades, UpgradesOf } from './http/upgrades.js';
 import { ProtectionModule } from './protection/protection.module.js';
 import { RebootsModule } from './reboots/reboots.module.js';
+import { FloatingModule } from './floating/floating.module.js';
 import { HealingModule } from './healing/healing.module.js';
 import { HostStateModule } from './host-state/host-state.module.js';
 import { HealthModule } from './health/health.module.js';
@@ -136,6 +137,7 @@ export const FEATURES = [
   EvacuationModule,
   ReplicationModule,
   HealingModule,
+  FloatingModule,
   HostStateModule,
   RebootsModule,
   ProtectionModule,

@@ -114,6 +114,11 @@ import { changeParticipants } from './change-participants.js';
 import { Participants } from './changes/participants.js';
 import { type TrustedClock, TrustedClockOf } from './member/trusted-clock.js';
 import { Notifier } from './notifications/notifier.js';
+import { FloatingLeases } from './floating/floating-leases.js';
+import { FloatingReconciler } from './floating/floating.reconciler.js';
+import { BackendReporter } from './instances/health-checks/backend-reporter.js';
+import { BgpPrefixes } from './networks/bgp/bgp-prefixes.js';
+import { MeshTargetsReconciler } from './networks/load-balancers/mesh-targets.reconciler.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -173,9 +178,11 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const snapshots = nest.get(SnapshotScheduler);
   const [journal, recovery] = [nest.get(Journal), nest.get(Recovery)];
   const rebalancer = nest.get(RebalanceScheduler);
+  const floating = nest.get(FloatingReconciler);
   const shutdown = nest.get(OrderlyShutdown);
   return [
     nest.get(LeaseKeeper),
+    { start: () => floating.prepare() },
     shutdown,
     nest.get(GuestLeases),
     { start: () => registerUpgrades(nest) },
@@ -221,6 +228,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(MeshPortsReconciler),
     nest.get(NetworksReconciler),
     nest.get(MeshEndpointReconciler),
+    nest.get(MeshTargetsReconciler),
     // Apart from its stop: the repair of OVN begins as soon as the networks are up, but has to end together with their shutdown below.
     { start: () => overlays.start() },
     nest.get(ForwardingWatch),
@@ -233,6 +241,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => nest.get(ExportRecovery).run(exportKinds) },
     { start: () => exportSweeper.start(exportKinds), stop: () => exportSweeper.stop() },
     nest.get(HealthMonitor),
+    nest.get(BackendReporter),
     nest.get(Handovers),
     nest.get(SharedInstances),
     { start: () => nest.get(LeaseKeeper).relieve() },
@@ -256,6 +265,14 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       start: () => bgp.configure(server.config()).catch(logFailure('could not start the BGP speaker')),
       // A host still forwards packets without the daemon, so its peers keep the routes for a while.
       stop: ({ host }) => bgp.close(host ? ERRORS.shutdown : undefined),
+    },
+    {
+      start() {
+        https.isForeign = (address) => floating.isFloating(address);
+        nest.get(FloatingLeases).onLapse = (isLapsed) => nest.get(BgpPrefixes).setLapsed(isLapsed);
+        floating.start();
+      },
+      stop: () => floating.stop().catch(logFailure('could not keep the floating addresses for the restart')),
     },
     // In the background, because it calls the other members.
     { start: () => void recovery.ofKinds('cluster-creation') },
@@ -319,6 +336,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     },
     nest.get(OwnReboot),
     { stop: ({ host }) => (host ? shutdown.announce() : undefined) },
+    { stop: ({ host }) => (host ? floating.leave() : undefined) },
   ];
 }
 

@@ -73,6 +73,26 @@ int address_set(int index, int family, const uint8_t *address, int prefix, uint3
 	return ask(&request);
 }
 
+int floating_address_set(int index, int family, const uint8_t *address, uint32_t seconds)
+{
+	struct request request = { .head = { .nlmsg_len = NLMSG_HDRLEN, .nlmsg_type = seconds == 0 ? RTM_DELADDR : RTM_NEWADDR } };
+	size_t size = family == AF_INET ? 4 : 16;
+	struct ifaddrmsg message = { .ifa_family = (uint8_t)family, .ifa_prefixlen = (uint8_t)(8 * size), .ifa_index = (unsigned)index };
+	/* IPv6 avoids a deprecated source, and IPv4 one that is not in the subnet of the next hop. */
+	struct ifa_cacheinfo life = { .ifa_prefered = family == AF_INET ? seconds : 0, .ifa_valid = seconds };
+	uint32_t flags = IFA_F_NOPREFIXROUTE | (family == AF_INET ? 0 : IFA_F_NODAD);
+
+	if (seconds != 0)
+		request.head.nlmsg_flags = NLM_F_CREATE | NLM_F_REPLACE;
+	append(&request, &message, sizeof(message));
+	attribute(&request, IFA_LOCAL, address, size);
+	/* Without it, IPv4 would also delete the address with a different prefix, which is not ours. */
+	attribute(&request, IFA_ADDRESS, address, size);
+	attribute(&request, IFA_CACHEINFO, &life, sizeof(life));
+	attribute(&request, IFA_FLAGS, &flags, sizeof(flags));
+	return ask(&request);
+}
+
 int route_set(const struct interface *interface, int family, const uint8_t *destination, int prefix, const uint8_t *gateway)
 {
 	struct request request = { .head = { .nlmsg_len = NLMSG_HDRLEN, .nlmsg_type = RTM_NEWROUTE, .nlmsg_flags = NLM_F_CREATE | NLM_F_REPLACE } };

@@ -81,6 +81,8 @@ void resolver_add_name(struct resolver *resolver, const char *name, size_t size)
 int netlink_open(void);
 /* With 0 seconds the address is removed. */
 int address_set(int index, int family, const uint8_t *address, int prefix, uint32_t seconds);
+/* The same for a single address that the host never chooses as a source. For floating.c. */
+int floating_address_set(int index, int family, const uint8_t *address, uint32_t seconds);
 /* Without a gateway, the destination is on the link. */
 int route_set(const struct interface *interface, int family, const uint8_t *destination, int prefix, const uint8_t *gateway);
 

@@ -70,6 +70,11 @@ export class Lan {
     this.apply(to);
   }
 
+  /** An unplugged machine exchanges no frames at all, and keeps its carrier. */
+  setPlugged(at: number, isPlugged: boolean): void {
+    ip('-n', this.switch, 'link', 'set', cableOf(at), ...(isPlugged ? ['master', BRIDGE] : ['nomaster']));
+  }
+
   /** Everybody loses so many of 100 packets that arrive. */
   lose(percent: number): void {
     for (const [at, troubles] of this.troubles.entries()) {

@@ -16,6 +16,24 @@ export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus config device set web eth0 security.acls', kernelLacks: /needs a kernel with connection tracking/ },
     ],
   },
+  'docs/networks/floating-addresses.md': {
+    setup: `minimal_server; form_cluster two; machine client; incus project create shop
+      incus network create net0 --type=mesh ipv4.address=10.50.0.1/24; incus profile device set default eth0 network=net0
+      incus launch debian web1 --target one -d eth0,ipv4.address=10.50.0.11
+      incus launch debian web2 --target two -d eth0,ipv4.address=10.50.0.12
+      for name in web1 web2; do incus exec $name -- sh -c 'hostname >/root/index.html; httpd -h /root </dev/null >/dev/null 2>&1'; done`,
+    steps: [
+      { at: 'incus network forward port add', after: `eventually 'on client "curl -sm 2 http://10.0.0.100" | has web1'` },
+      {
+        at: 'incus network load-balancer info',
+        after: `for name in web1 web2; do eventually "on client 'curl -sm 2 http://10.0.0.101' | has $name"; done`,
+      },
+      {
+        at: 'incus config set core.https_floating',
+        after: `eventually 'on client "curl -ksm 2 https://10.0.0.102:8443/1.0" | has Success'`,
+      },
+    ],
+  },
   'docs/networks/ovn.md': {
     setup:
       'minimal_server; form_cluster two three; ovn_central; for name in one two three; do on $name ovn_host; done; incus cluster role add one ovn-chassis',

@@ -37,6 +37,7 @@ import { ConfigChecks } from './admission/config-checks.js';
 import { EphemeralRemover } from './core/ephemeral-remover.port.js';
 import { ExecController } from './exec/exec.controller.js';
 import { ExecService } from './exec/exec.service.js';
+import { BackendReporter } from './health-checks/backend-reporter.js';
 import { HealthMonitor } from './health-checks/health-monitor.js';
 import { StartRetries } from './lifecycle/start-retries.js';
 import { UnhealthyRestarts } from './lifecycle/unhealthy-restarts.js';
@@ -236,6 +237,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     InstanceFiles,
     GuestEvents,
     HealthMonitor,
+    BackendReporter,
     StartRetries,
     UnhealthyRestarts,
     IdMaps,

@@ -130,6 +130,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
   [key('cluster.watchdog_device'), 24],
+  [key('core.https_floating_address'), 24],
   [key('limits.database'), 24],
   [key('limits.snapshots'), 24],
   [keysBelow('restricted.networks.mesh.'), 24],

@@ -64,6 +64,9 @@ import { PartialFailures } from './state/partial-failures.js';
 import { MeshEndpointReconciler } from './mesh/mesh-endpoint.reconciler.js';
 import { MeshPortsReconciler } from './mesh/mesh-ports.reconciler.js';
 import { StoredPorts } from './mesh/stored-ports.js';
+import { LanOf, lanProvider } from './listeners/lan.port.js';
+import { ListenerChecks } from './listeners/listener-checks.js';
+import { MeshTargetsReconciler } from './load-balancers/mesh-targets.reconciler.js';
 
 export const networkDriversProvider = {
   provide: NetworkDriversOf.token,
@@ -167,10 +170,15 @@ export const networkDriversProvider = {
     NicAttachments,
     MeshEndpointReconciler,
     MeshPortsReconciler,
+    MeshTargetsReconciler,
+    ListenerChecks,
+    lanProvider,
     StoredPorts,
   ],
   exports: [
     NetworkDriversOf.token,
+    LanOf.token,
+    ListenerChecks,
     NetworkMaker,
     NetworksHere,
     UplinkWatch,

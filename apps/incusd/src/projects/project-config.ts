@@ -88,6 +88,7 @@ const RESTRICTIONS: Readonly<Record<string, Check>> = {
   'restricted.images.servers': optional(listOf(isServerName)),
   'restricted.networks.access': anything,
   'restricted.networks.integrations': anything,
+  'restricted.networks.mesh.listeners': optional(listOf(isNetwork)),
   'restricted.networks.mesh.subnets': optional(listOf(isNetwork)),
   'restricted.networks.uplinks': anything,
   'restricted.networks.subnets': anything,

@@ -67,6 +67,9 @@ export const PROJECT_TEXTS: KeyTexts = {
     'all',
   ],
   'restricted.networks.access': ['Networks that may be used, separated by commas.', 'all'],
+  'restricted.networks.mesh.listeners': [
+    "Subnets in which forwards and load balancers of the project's mesh networks may listen, separated by commas. Without one it cannot create any.",
+  ],
   'restricted.networks.mesh.subnets': [
     "Subnets from which the project's own mesh networks get their addresses, separated by commas. Without one it cannot create any.",
   ],

@@ -5,6 +5,10 @@ import { hostAddresses } from '@incus/drivers/host/network/host-addresses.js';
 import { type Handlers, listenTls, parseListenAddress, type TlsListener } from '../http/listeners.js';
 import { errorBody } from '../http/fault.filter.js';
 import { ServerCertificate } from '../member/certificate.js';
+import { invalid } from '@incus/base/fault.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { apiRoute } from '@incus/drivers/network/floating/address-guard.js';
+import { API_ADDRESS_KEY } from '../networks/listeners/listener-checks.js';
 
 const HTTPS_PORT = 8443;
 const METRICS_PORT = 9100;
@@ -35,6 +39,8 @@ type Slot = keyof ListenAddresses;
  */
 @Injectable()
 export class HttpsListener {
+  /** Whether the host has an address only for a while, and on behalf of something else. */
+  isForeign: (address: string) => boolean = () => false;
   private readonly current = new Map<Slot, Current>();
   private wanted: ListenAddresses = { api: '', cluster: '', metrics: '' };
   private handlers: Handlers | undefined;
@@ -70,7 +76,9 @@ export class HttpsListener {
     const { address } = this;
     if (address === undefined) return [];
     if (address.host !== '' && address.host !== '::' && address.host !== '0.0.0.0') return [joinHostPort(address.host, address.port)];
-    return hostAddresses(address.host === '0.0.0.0').map((host) => joinHostPort(host, address.port));
+    return hostAddresses(address.host === '0.0.0.0')
+      .filter((host) => !this.isForeign(host))
+      .map((host) => joinHostPort(host, address.port));
   }
 
   /**
@@ -129,6 +137,15 @@ export class HttpsListener {
       previous?.listener.stopAccepting();
     }
   }
+}
+
+/** @throws Fault `invalid` if the API cannot be served on a new floating address */
+export function requireFloatingApi(before: ConfigMap, after: ConfigMap): void {
+  const [address, own] = [after[API_ADDRESS_KEY], after['core.https_address']];
+  if (!address || address === before[API_ADDRESS_KEY] || (own && apiRoute(address, parseListenAddress(own, HTTPS_PORT)))) return;
+  throw invalid(
+    `Cannot set ${API_ADDRESS_KEY}: core.https_address must be a wildcard, or an IP address of the same family other than loopback`,
+  );
 }
 
 const portOf = (slot: Slot, text: string): number => parseListenAddress(text, defaultPort(slot)).port;

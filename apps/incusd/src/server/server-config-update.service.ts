@@ -18,6 +18,8 @@ import { placementScriptletError } from '../instances/placement/placement-script
 import { DaemonStorageService } from '../storage/daemon-storage/daemon-storage.service.js';
 import { ServerConfigService } from './server-config.service.js';
 import { ConfiguredListeners } from './configured-listeners.js';
+import { ListenerChecks } from '../networks/listeners/listener-checks.js';
+import { requireFloatingApi } from './https-listener.js';
 
 /** `PUT` and `PATCH` of `/1.0`. */
 @Injectable()
@@ -28,6 +30,7 @@ export class ServerConfigUpdate {
     @Inject(DaemonStorageService) private readonly daemonStorage: DaemonStorageService,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
+    @Inject(ListenerChecks) private readonly addresses: ListenerChecks,
   ) {}
 
   /**
@@ -48,6 +51,8 @@ export class ServerConfigUpdate {
     if (this.thisMember.isClustered && (after['cluster.https_address'] ?? '') !== (before['cluster.https_address'] ?? ''))
       throw invalid('Changing cluster.https_address is currently not supported');
     this.peers.gate.requireSettings(before, after);
+    requireFloatingApi(before, after);
+    await this.addresses.requireFreeForApi(before, after);
     await this.daemonStorage.validate(before, after);
     await Undo.run(async (undo) => {
       await this.listeners.follow(undo, before, after);

@@ -183,6 +183,7 @@ const KEYS = {
   'core.https_allowed_methods': global({ check: oneLine }),
   'core.https_allowed_origin': global({ check: oneLine }),
   'core.https_allowed_websocket_origin': global({ check: oneLine }),
+  'core.https_floating_address': global({ check: optional(isIp) }),
   'core.https_trusted_proxy': global({ check: optional(listOf(isIp)) }),
   'core.login_expiry': global({ default: '12H', check: optional(loginLifetimeError) }),
   'core.metrics_address': listener(),

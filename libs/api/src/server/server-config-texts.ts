@@ -70,6 +70,8 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'Origin whose pages may use the API, such as `https://ui.example.com`; `*` allows any page, but only without a certificate.',
   'core.https_allowed_websocket_origin':
     'Origins whose pages may open websockets with the certificate of the browser, separated by commas; `*` allows every page.',
+  'core.https_floating_address':
+    'A [floating address](../networks/floating-addresses.md#the-api-and-the-console) at which one server serves the API, on the port of its `core.https_address`.',
   'core.https_trusted_proxy': 'Addresses of proxies that send the addresses of clients in the PROXY protocol, separated by commas.',
   'core.login_expiry': 'How long a [login by link or passkey](../access/browser-login.md) lasts, such as `30M` or `7d`; at most one year.',
   'core.metrics_address': 'Address and port for metrics only.',

@@ -53,6 +53,7 @@ export const WARNING_TYPES = {
   backupFailed: high(1050, 'A scheduled backup failed or is overdue'),
   serverBackupIncomplete: low(1059, 'The backup of the server lacks current settings of a member'),
   failedOver: high(1060, 'An instance was started from a copy'),
+  floatingAddressNotHeld: high(1080, 'A floating address cannot be held'),
   watchdogNotArmed: high(1070, 'The watchdog of the host is not in use'),
 } as const satisfies Record<string, WarningType>;
 

@@ -44,6 +44,11 @@ export const migration: Migration = {
   CREATE TABLE notification_targets (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, type TEXT NOT NULL,
     description TEXT NOT NULL, config TEXT NOT NULL, secrets TEXT NOT NULL, reported TEXT NOT NULL, revision INTEGER NOT NULL,
     error TEXT NOT NULL, UNIQUE (name));
+  CREATE TABLE floating_holders (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, address TEXT NOT NULL, node_id INTEGER NOT NULL,
+    link TEXT NOT NULL, promised_ms INTEGER NOT NULL, UNIQUE (address), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
+  CREATE TABLE mesh_backends (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, instance_id INTEGER NOT NULL, node_id INTEGER NOT NULL,
+    status TEXT NOT NULL, UNIQUE (instance_id), FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE,
+    FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
   CREATE TABLE mesh_ports (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, network_id INTEGER NOT NULL, node_id INTEGER NOT NULL,
     instance_id INTEGER, device TEXT NOT NULL, name TEXT NOT NULL, subdomain TEXT NOT NULL, hwaddr TEXT NOT NULL, ipv4 TEXT, ipv6 TEXT,
     UNIQUE (network_id, hwaddr), UNIQUE (network_id, ipv4), UNIQUE (network_id, ipv6),

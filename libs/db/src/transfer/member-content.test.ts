@@ -32,6 +32,7 @@ const STAYS = [
   'instances_failovers',
   'instances_moves',
   'lease_exemptions',
+  'mesh_backends',
   'mesh_ports',
   'projects_upgrade_names',
   'warnings',

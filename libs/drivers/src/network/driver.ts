@@ -162,6 +162,8 @@ export interface NetworkDriver {
   followPorts?(network: number, hwaddrs?: readonly string[]): Promise<void>;
   /** With `portsInDatabase`: call before a stored NIC is used. DHCP serves it afterwards. @throws Fault if it cannot get its addresses */
   claimPort?(network: number, instance: number, nic: NicReservation): Promise<void>;
+  /** With `portsInDatabase`: the addresses of the forwards and load balancers whose rules are in effect on this member. */
+  listenAddresses?(): string[];
   leases(network: NetworkSpec, known: readonly KnownNic[], location: string): Promise<NetworkLease[]>;
   state(network: NetworkName & Pick<NetworkSpec, 'config'>): Promise<NetworkState>;
   /** With `loadBalancers`: the results of the latest health checks of a load balancer's backends. */

@@ -12,6 +12,9 @@ import { devicesOn } from '../core/network-devices.js';
 import { NetworksHere } from '../state/networks-here.js';
 import { isEvacuated, peersOf } from './bgp-peers.js';
 import { InstanceAddresses } from './instance-addresses.js';
+import { findHolder } from '@incus/db/repositories/networks/floating-holders.repository.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { floats } from '../listeners/listener-checks.js';
 
 /** An address or a network that is reached through this member. */
 export interface BgpPrefix {
@@ -24,16 +27,26 @@ export interface BgpPrefix {
 /** Lists the prefixes to announce: subnets without NAT, forwards, load balancers, and addresses and external routes of running instances. */
 @Injectable()
 export class BgpPrefixes {
+  private isLapsed = false;
+  private onChange = (): void => undefined;
+
   constructor(
     @StoreOf private readonly store: Store,
     @MemberNameOf private readonly member: MemberName,
     @Inject(NetworksHere) private readonly here: NetworksHere,
     @Inject(InstanceAddresses) private readonly addresses: InstanceAddresses,
+    @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** The list also changes without a commit: when a bridge comes up after a failure. */
+  /** The list also changes without a commit: when a bridge comes up after a failure, and with the lease of floating addresses. */
   onNetworkUp(listener: () => void): void {
-    this.here.onAdded = listener;
+    this.here.onAdded = this.onChange = listener;
+  }
+
+  /** A member without a quorum may no longer be the holder that its replica shows. */
+  setLapsed(isLapsed: boolean): void {
+    this.isLapsed = isLapsed;
+    this.onChange();
   }
 
   /** @returns Whether the list may have changed. */
@@ -61,7 +74,7 @@ export class BgpPrefixes {
     return routedBy === 'host' ? this.here.find(id) !== undefined : routedBy === 'uplink' && config['network'] !== 'none';
   }
 
-  private forwards(view: View, { id, config }: NetworkRecord): BgpPrefix[] {
+  private forwards(view: View, { id, type, config }: NetworkRecord): BgpPrefix[] {
     const forwards = listNetworkForwards(view, id).filter(({ member }) => member === '' || member === this.member());
     const addresses = [
       ...forwards.map(({ listenAddress }) => ({ listenAddress, kind: 'forward' })),
@@ -69,12 +82,17 @@ export class BgpPrefixes {
     ];
     return addresses.flatMap(({ listenAddress, kind }) => {
       const address = parseIp(listenAddress);
-      if (address === undefined) return [];
+      if (address === undefined || (floats({ type, config }) && !this.holds(view, listenAddress))) return [];
       const subnet = parseCidr(config[`ipv${address.family}.address`] ?? '');
       const isHidden = isTrue(config[`ipv${address.family}.nat`]) && subnet !== undefined && contains(networkOf(subnet), address);
       const prefix = `${listenAddress}/${address.family === 4 ? 32 : 128}`;
       return isHidden ? [] : [{ owner: `network_${id}_${kind}`, prefix, nexthop: nextHop(config, address.family) }];
     });
+  }
+
+  private holds(view: View, address: string): boolean {
+    const holder = this.isLapsed ? undefined : findHolder(view, address);
+    return holder !== undefined && holder.nodeId === this.thisMember.id;
   }
 
   /** The addresses and `ipvN.routes.external` of the instances that run here. */

@@ -45,6 +45,7 @@ interface Neighbour {
 /** Tables whose changes can affect neighbours or routes. */
 const TABLES: ReadonlySet<string> = new Set([
   'config',
+  'floating_holders',
   'nodes',
   'networks',
   'networks_config',

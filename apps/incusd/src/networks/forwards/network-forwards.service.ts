@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import { conflict, faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { sorted } from '@incus/api/values/etag.js';
 import type { NetworkForward, NetworkForwardPut, NetworkForwardsPost } from '@incus/api/networks/network-forward.js';
@@ -27,6 +27,7 @@ import { networkEvent } from '../core/network-events.js';
 import { NetworkRollout } from '../reconcile/network-rollout.js';
 import { requireOutside, requireUnusedForward } from '../ovn/external-addresses.js';
 import { isTaken } from './taken-addresses.js';
+import { ListenerChecks, requireMeshListener } from '../listeners/listener-checks.js';
 
 /** The fields in the ETag of a forward, in Incus' order. */
 export const networkForwardEtag = (forward: NetworkForward): unknown => [
@@ -47,6 +48,7 @@ export class NetworkForwardsService {
     @MemberNameOf private readonly member: MemberName,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(NetworkRollout) private readonly rollout: NetworkRollout,
+    @Inject(ListenerChecks) private readonly addresses: ListenerChecks,
   ) {}
 
   /** Lists the forwards of all members. */
@@ -67,6 +69,8 @@ export class NetworkForwardsService {
 
   /** @returns The address in its canonical form, and the project of its network. */
   async create(caller: Caller, name: string, post: NetworkForwardsPost): Promise<{ readonly project: string; readonly address: string }> {
+    const found = await this.store.read((view) => this.network(view, caller, name)).catch(failed);
+    await this.addresses.requireFree(found, post.listen_address).catch(failed);
     const commit = (): Promise<{ readonly project: string; readonly address: string }> =>
       this.store.transaction(async (tx) => {
         const network = this.network(tx, caller, name);
@@ -78,6 +82,7 @@ export class NetworkForwardsService {
         requireFewPorts(tx, network, post);
         const content = normal(post);
         checkForward(network, { listenAddress: address, ...content });
+        if (capabilitiesOf(network).portsInDatabase) requireMeshListener(tx, network, listen);
         if (capabilitiesOf(network).routedBy === 'uplink') requireOutside(tx, network, listen, 'Forward');
         else if (isTaken(tx, this.member(), network, listen))
           throw invalid(
@@ -95,7 +100,9 @@ export class NetworkForwardsService {
         tx.emit(forwardEvent(caller, 'network-forward-created', network, address));
         return { project: network.project, address };
       });
-    return this.rollout.change(caller, 'Failed creating forward', commit, ({ address }) => this.deleteRow(caller, name, address));
+    const created = await this.rollout.change(caller, CREATION, commit, ({ address }) => this.deleteRow(caller, name, address));
+    await this.addresses.untilHeld(found, created.address);
+    return created;
   }
 
   /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
@@ -143,6 +150,12 @@ export class NetworkForwardsService {
     requireForwards(network);
     return network;
   }
+}
+
+const CREATION = 'Failed creating forward';
+
+function failed(error: unknown): never {
+  throw faultFrom(CREATION, error);
 }
 
 /** @throws Fault `invalid` for a type without forwards */

@@ -28,6 +28,8 @@ import { requireFreeParent } from './parent-use.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import { networkRules } from '@incus/drivers/network/registry.js';
 import { requireKnownToMembers } from './network-gate.js';
+import { findMesh } from '@incus/db/repositories/networks/mesh.repository.js';
+import { requireTargets } from '../ovn/target-subnets.js';
 
 /** Checks the new configuration of an existing network. */
 @Injectable()
@@ -85,6 +87,8 @@ export class NetworkConfigChecks {
 export function requireReferences(view: View, network: Pick<NetworkRecord, 'project' | 'name' | 'type' | 'config'>): void {
   const { project, type, config } = network;
   requireMeshSubnets(view, network);
+  const stored = capabilitiesOf(network).portsInDatabase ? findMesh(view, project, network.name) : undefined;
+  if (stored !== undefined) requireTargets(view, { id: stored.id, config });
   namedAcls(view, project, config['security.acls'], type);
   requireZones(view, config);
 }

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import { conflict, faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { sorted } from '@incus/api/values/etag.js';
 import type {
@@ -17,7 +17,7 @@ import {
 } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
-import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { formatIp, type IpAddress, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { balancerSize, checkBalancer } from '@incus/drivers/network/ovn/balancer-rules.js';
 import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
@@ -29,6 +29,10 @@ import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.j
 import { networkEvent } from '../core/network-events.js';
 import { NetworkRollout } from '../reconcile/network-rollout.js';
 import { requireOutside } from '../ovn/external-addresses.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { isTaken } from '../forwards/taken-addresses.js';
+import { ListenerChecks, requireMeshListener } from '../listeners/listener-checks.js';
+import { backendHealth } from '../listeners/mesh-targets.js';
 
 /** The fields in the ETag of a load balancer, in Incus' order. */
 export const loadBalancerEtag = (balancer: NetworkLoadBalancer): unknown => [
@@ -47,6 +51,8 @@ export class LoadBalancersService {
     @MemberNameOf private readonly member: MemberName,
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
     @Inject(NetworkRollout) private readonly rollout: NetworkRollout,
+    @Inject(ListenerChecks) private readonly addresses: ListenerChecks,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   async list(caller: Caller, network: string): Promise<NetworkLoadBalancer[]> {
@@ -64,6 +70,8 @@ export class LoadBalancersService {
       const network = this.network(view, caller, name);
       return { type: network.type, balancer: find(view, network, address) };
     });
+    if (capabilitiesOf({ type }).portsInDatabase)
+      return { backend_health: this.store.readNow((view) => backendHealth(view, balancer, this.peers)) };
     return { backend_health: (await this.drivers.get(type)?.backendHealth?.(balancer)) ?? {} };
   }
 
@@ -73,7 +81,10 @@ export class LoadBalancersService {
     name: string,
     post: NetworkLoadBalancersPost,
   ): Promise<{ readonly project: string; readonly address: string }> {
-    await this.store.read((view) => this.network(view, caller, name));
+    const found = await this.store.read((view) => this.network(view, caller, name));
+    await this.addresses.requireFree(found, post.listen_address).catch((error: unknown) => {
+      throw faultFrom(CREATION, error);
+    });
     const commit = (): Promise<{ readonly project: string; readonly address: string }> =>
       this.store.transaction((tx) => {
         const network = this.network(tx, caller, name);
@@ -84,13 +95,20 @@ export class LoadBalancersService {
         if (listLoadBalancers(tx, network.id).some((one) => one.listenAddress === address))
           throw conflict('A load balancer for that listen address already exists');
         requireFewTargets(tx, network, post);
-        checkBalancer(network.config, listen, post);
-        requireOutside(tx, network, listen, 'Load balancer');
+        checkContent(network, listen, post);
+        if (!capabilitiesOf(network).portsInDatabase) requireOutside(tx, network, listen, 'Load balancer');
+        else {
+          requireMeshListener(tx, network, listen);
+          if (isTaken(tx, this.member(), network, listen))
+            throw invalid(`Load balancer listen address ${quote(address)} overlaps with another network or NIC`);
+        }
         insertLoadBalancer(tx, network.id, address, post);
         tx.emit(eventOf(caller, 'created', network, address));
         return Promise.resolve({ project: network.project, address });
       });
-    return this.rollout.change(caller, 'Failed creating load balancer', commit, ({ address }) => this.deleteRow(caller, name, address));
+    const created = await this.rollout.change(caller, CREATION, commit, ({ address }) => this.deleteRow(caller, name, address));
+    await this.addresses.untilHeld(found, created.address);
+    return created;
   }
 
   /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
@@ -108,7 +126,7 @@ export class LoadBalancersService {
         const content = change(render(balancer));
         requireFewTargets(tx, network, content, balancer);
         const listen = parseIp(balancer.listenAddress);
-        if (listen !== undefined) checkBalancer(network.config, listen, content);
+        if (listen !== undefined) checkContent(network, listen, content);
         updateLoadBalancer(tx, balancer.id, content);
         tx.emit(eventOf(caller, 'updated', network, balancer.listenAddress));
         return Promise.resolve();
@@ -141,11 +159,21 @@ export class LoadBalancersService {
 
 type Content = Pick<LoadBalancerRecord, 'config' | 'backends' | 'ports'>;
 
+const CREATION = 'Failed creating load balancer';
+
+/** @throws Fault `invalid` */
+function checkContent(network: NetworkRecord, listen: IpAddress, content: Content): void {
+  const key = Object.keys(content.config).find((name) => name.split('.')[0] === 'healthcheck');
+  if (key !== undefined && capabilitiesOf(network).portsInDatabase)
+    throw invalid(`Option ${quote(key)} has no effect on a mesh network, which uses the instances' own checks. Set healthcheck.* there`);
+  checkBalancer(network.config, listen, content);
+}
+
 const entriesOf = ({ backends, ports }: Content): number =>
   backends.reduce((sum, backend) => sum + Math.max(1, entryCount(backend.target_port)), 0) +
   ports.reduce((sum, port) => sum + Math.max(1, entryCount(port.listen_port)), 0);
 
-/** All load balancers of a network are written to OVN together, so they share a limit. @throws Fault `invalid` */
+/** All load balancers of a network are written together, so they share a limit. @throws Fault `invalid` */
 function requireFewTargets(view: View, network: NetworkRecord, put: Content, former?: LoadBalancerRecord): void {
   requireShortLists([put.config], [former?.config ?? {}]);
   const what = 'backends and port ranges in a load balancer';

@@ -27,6 +27,7 @@ import { namedAcls } from '../rules/named-acls.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { NetworkSpecs } from '../reconcile/network-specs.js';
 import { OvnSettings } from '../ovn/ovn-settings.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 
 type Device = Readonly<Record<string, string>>;
 
@@ -197,7 +198,10 @@ export class NicAttachments {
     const forwards = this.store
       .readNow((view) => listNetworkForwards(view, id))
       .filter(({ member }) => member === '' || member === this.member());
-    const hairpin = forwards.length > 0 && ((await filtersBridges(4)) || (await filtersBridges(6)));
+    const hasListeners = forwards.length > 0 || this.store.readNow((view) => listLoadBalancers(view, id)).length > 0;
+    // ACLs of a mesh network turn bridge netfilter on for its bridge.
+    const isFiltered = capabilitiesOf(network).portsInDatabase && Boolean(config['security.acls']);
+    const hairpin = hasListeners && (isFiltered || (await filtersBridges(4)) || (await filtersBridges(6)));
     return { parent, mtu: mtu === '' ? undefined : Number(mtu), network: name, hairpin };
   }
 

@@ -80,7 +80,7 @@ export class NetworkMaker {
   }
 
   private async checkForwards(network: NetworkRecord, spec: NetworkSpec): Promise<void> {
-    if (capabilitiesOf(network).routedBy === 'host') await this.forwarding.checkForwards(spec);
+    if (capabilitiesOf(network).forwards?.scope === 'member') await this.forwarding.checkForwards(spec);
   }
 }
 

@@ -20,6 +20,8 @@ import { namedAcls, ovnAcls } from '../rules/named-acls.js';
 import { transitsOf } from '../integrations/transit-switches.js';
 import { schemaVersion } from '@incus/db/migrations/migrate.js';
 import { NEWER_FEATURES } from '../../member/newer-features.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { meshListeners } from '../listeners/mesh-targets.js';
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];
 
@@ -33,6 +35,7 @@ export class NetworkSpecs {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(NetworkNics) private readonly nics: NetworkNics,
+    @PeersOf private readonly peers: Peers,
     @Log private readonly log: Log,
   ) {}
 
@@ -43,7 +46,8 @@ export class NetworkSpecs {
       if (capabilitiesOf(network).routedBy === 'uplink') return { ...network, forwards, overlay: this.overlay(view, network) };
       const spec = { ...network, forwards, acls: namedAcls(view, network.project, network.config['security.acls']) };
       if (!capabilitiesOf(network).portsInDatabase) return spec;
-      return { ...spec, mesh: { self: this.thisMember.id, members: meshMembers(view, network.id) } };
+      const listeners = meshListeners(view, network.id, this.thisMember.id, this.peers);
+      return { ...spec, mesh: { self: this.thisMember.id, listeners, members: meshMembers(view, network.id) } };
     });
   }
 

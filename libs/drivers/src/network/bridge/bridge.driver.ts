@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readdir, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { messageOf } from '@incus/base/fault.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import { macOfPattern } from '@incus/api/values/mac-pattern.js';
@@ -13,7 +13,7 @@ import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
 import { pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
 import { checkBridgeAddresses } from './bridge-addresses.js';
-import { filtersBridges } from './bridge-netfilter.js';
+import { enableHairpin } from './hairpin-ports.js';
 import { canShareMac, checkBridgeConfig, checkNetworkName } from './bridge-rules.js';
 import { hostFileName, hostFiles, hostLine } from './dnsmasq-hosts.js';
 import { listLeases } from './leases.js';
@@ -167,17 +167,10 @@ export class BridgeDriver implements NetworkDriver {
     return interfaceState(name);
   }
 
-  /** With bridge netfilter, turns on hairpin mode for the ports, so that an instance can reach itself through a forward. */
   private async letBack({ name, forwards = [] }: NetworkSpec, { externalInterfaces, isOpenVSwitch }: BridgeSettings): Promise<void> {
-    if (isOpenVSwitch || forwards.length === 0 || !((await filtersBridges(4)) || (await filtersBridges(6)))) return;
+    if (isOpenVSwitch || forwards.length === 0) return;
     const others = new Set(externalInterfaces.map((external) => external.name));
-    for (const port of await readdir(`/sys/class/net/${name}/brif`)) {
-      if (others.has(port) || port.startsWith(`${name}-`)) continue;
-      // The port may just have been removed with its instance.
-      await writeFile(`/sys/class/net/${name}/brif/${port}/hairpin_mode`, '1').catch((error: NodeJS.ErrnoException) => {
-        if (error.code !== 'ENOENT') throw error;
-      });
-    }
+    await enableHairpin(name, (port) => !others.has(port) && !port.startsWith(`${name}-`));
   }
 
   /** Picks addresses for the NICs that are pinned to one. The hosts files are read only if there are such NICs. */

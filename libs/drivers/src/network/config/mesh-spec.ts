@@ -1,4 +1,5 @@
 /** What the driver of mesh networks learns from the cluster's database. */
+import type { NetworkLoadBalancerBackend, NetworkLoadBalancerPort } from '@incus/api/networks/network-load-balancer.js';
 
 export interface MeshAddresses {
   readonly hwaddr: string;
@@ -27,6 +28,23 @@ export interface MeshSpec {
   readonly self: number;
   /** All that have the network, this one included. */
   readonly members: readonly MeshMember[];
+  /** Default: no load balancers, and no target on this member. */
+  readonly listeners?: MeshListeners;
+}
+
+/** `unknown`: no instance has reported on the address. `silent`: the instance's member does not answer. */
+export type BackendStatus = 'online' | 'offline' | 'unknown' | 'silent';
+
+export interface MeshBalancer {
+  readonly listenAddress: string;
+  readonly backends: readonly (NetworkLoadBalancerBackend & { readonly status: BackendStatus })[];
+  readonly ports: readonly NetworkLoadBalancerPort[];
+}
+
+export interface MeshListeners {
+  readonly balancers: readonly MeshBalancer[];
+  /** The targets of forwards and load balancers that are NICs on this member. */
+  readonly localTargets: readonly string[];
 }
 
 export interface MeshAccess {

@@ -7,6 +7,7 @@ import { meshLeases, reservedAddresses } from '../mesh/mesh-leases.js';
 import { meshPlan } from '../mesh/mesh-plan.js';
 import { checkMeshConfig } from '../mesh/mesh-rules.js';
 import { FakeNetworkDriver } from './fake.driver.js';
+import { listenAddressesOf } from '../mesh/mesh-listeners.js';
 
 const onHost = <Network extends NetworkName>(network: Network): Network => ({ ...network, name: hostNameOf(network) });
 
@@ -25,8 +26,13 @@ export class FakeMeshDriver extends FakeNetworkDriver {
     meshRuleset(meshPlan(network));
   }
 
-  override applyRules(network: NetworkSpec): Promise<void> {
-    return super.applyRules(onHost(network));
+  override async applyRules(network: NetworkSpec): Promise<void> {
+    await super.applyRules(onHost(network));
+    meshRuleset(meshPlan(network));
+  }
+
+  listenAddresses(): string[] {
+    return this.running().flatMap(({ spec }) => listenAddressesOf(spec));
   }
 
   override remove(network: NetworkName): Promise<void> {

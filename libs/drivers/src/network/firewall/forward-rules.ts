@@ -76,7 +76,7 @@ export function checkForwardAddresses(network: Config, forward: AddressForward, 
   }
 }
 
-const targetsOf = ({ config, ports }: Omit<AddressForward, 'listenAddress'>): string[] => [
+export const targetsOf = ({ config, ports }: Omit<AddressForward, 'listenAddress'>): string[] => [
   config['target_address'] ?? '',
   ...ports.map((port) => port.target_address),
 ];

@@ -4,6 +4,7 @@ import type { BridgeSettings } from '../config/bridge-settings.js';
 import { aclLines, type AclDirection, type AclPolicy } from '../firewall/acl-rules.js';
 import { BRIDGES, chain, dropChains, networkRuleset, NFT_TABLE, policyOf } from '../firewall/nft-network.js';
 import { familyOf, type MeshPlan, type MeshTunnel } from './mesh-plan.js';
+import { listenerChains, listenerLines } from './mesh-listeners.js';
 
 const FAMILIES = [
   { field: 'ipv4', ip: 'ip' },
@@ -17,10 +18,7 @@ const CHAINS = {
 
 const clearLines = (bridge: string): string[] =>
   (['inet', 'bridge'] as const).flatMap((family) =>
-    dropChains(
-      family,
-      CHAINS[family].map((prefix) => `${prefix}.${bridge}`),
-    ),
+    dropChains(family, [...CHAINS[family].map((prefix) => `${prefix}.${bridge}`), ...(family === 'inet' ? listenerChains(bridge) : [])]),
   );
 
 /** Removes what {@link meshRuleset} adds to the rules of a bridge. */
@@ -41,6 +39,7 @@ export function meshRuleset(plan: MeshPlan): string {
     ...named('meshfwd', 'forward priority -10', isolationRules(plan)),
     ...named('meshegress', 'forward priority filter', policy ? innerAcl(plan, policy, 'egress') : []),
     ...named('meshingress', 'forward priority filter', policy ? innerAcl(plan, policy, 'ingress') : []),
+    ...listenerLines(plan),
     '}',
     `table bridge ${NFT_TABLE} {`,
     ...named('meshpre', 'prerouting priority -250', arrivalRules(plan, policy !== undefined)),

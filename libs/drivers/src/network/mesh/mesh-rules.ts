@@ -47,6 +47,7 @@ export const MESH_RULES: KeyRules = {
   'ipv6.dhcp.expiry': safe(is.optional(leaseTime)),
   'mesh.encrypted': safe(is.optional(is.isBool)),
   'mesh.encryption.port': guarded(NEVER, is.optional(is.inRange(1, 65535))),
+  'mesh.floating': safe(is.optional(is.isBool)),
   'mesh.port': guarded(NEVER, is.optional(is.inRange(1, 65535))),
 };
 
@@ -61,6 +62,10 @@ const OWN_TEXTS: KeyTexts = {
   'ipv6.dhcp.ranges': ['The same for IPv6, with `ipv6.dhcp.stateful`.', 'all'],
   'mesh.encrypted': ['Encrypts the tunnels with WireGuard.', '`false`'],
   'mesh.encryption.port': ['UDP port of WireGuard, with `mesh.encrypted`.', `\`${WIREGUARD_PORT}\``],
+  'mesh.floating': [
+    'One member holds each [listen address](../networks/floating-addresses.md) on the LAN, or announces it by BGP.',
+    '`true`',
+  ],
   'mesh.port': ['UDP port of the VXLAN tunnels.', `\`${VXLAN_PORT}\``],
 };
 

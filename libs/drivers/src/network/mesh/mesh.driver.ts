@@ -25,6 +25,7 @@ import { GATEWAY_MAC } from './mesh-macs.js';
 import { type MeshPlan, meshPlan, withinSubnets } from './mesh-plan.js';
 import { checkMeshConfig } from './mesh-rules.js';
 import { isEncrypted } from './wireguard-plan.js';
+import { differsInListenersOnly, letTargetsBack, listenAddressesOf, requireForeignListeners } from './mesh-listeners.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -87,8 +88,23 @@ export class MeshDriver implements NetworkDriver {
   }
 
   /** The rules include the members, on which the tunnel and its entries depend too. */
-  applyRules(network: NetworkSpec): Promise<void> {
-    return this.converge(network);
+  async applyRules(network: NetworkSpec): Promise<void> {
+    const bridge = hostNameOf(network);
+    const isDone = await this.host.locked(bridge, async () => {
+      const applied = this.applied.get(bridge);
+      if (applied?.isDoubtful !== false || !differsInListenersOnly(applied.plan.spec, network)) return false;
+      requireForeignListeners(applied.plan.spec, network);
+      const plan = { ...applied.plan, spec: network };
+      await this.host.writeRules(bridge, meshRuleset(plan));
+      await letTargetsBack(plan);
+      this.applied.set(bridge, { ...applied, plan });
+      return true;
+    });
+    if (!isDone) await this.converge(network);
+  }
+
+  listenAddresses(): string[] {
+    return [...this.applied.values()].flatMap(({ plan }) => listenAddressesOf(plan.spec));
   }
 
   async followPorts(network: number, hwaddrs?: readonly string[]): Promise<void> {
@@ -184,11 +200,13 @@ export class MeshDriver implements NetworkDriver {
     const ruleset = meshRuleset(plan);
     // A route that the host has got since must not take a running network down.
     if (!isDeepStrictEqual(subnetsOf(former?.plan), subnetsOf(plan))) await requireFreeSubnets(plan);
+    if (former !== undefined) requireForeignListeners(former.plan.spec, plan.spec);
     if (former !== undefined) former.isDoubtful = true;
     await this.host.claiming(bridge, settings, GATEWAY_MAC, async () => {
       await writeFile(this.mark(bridge), '');
       const isNewLink = await this.host.convergeLink(bridge, settings, GATEWAY_MAC, ruleset);
       if (policyOf(plan.spec) !== undefined) await filterBridge(bridge);
+      await letTargetsBack(plan);
       await convergeRoutes(plan);
       await this.encryption.convergeTunnel(plan);
       const [ports, dnsmasq] = [this.portsOf(plan), new MeshDnsmasq(this.host, plan)];

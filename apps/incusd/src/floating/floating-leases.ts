@@ -1,0 +1,197 @@
+import { Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import {
+  deleteHolder,
+  findHolder,
+  listHolders,
+  putHolder,
+  UNLIMITED,
+} from '@incus/db/repositories/networks/floating-holders.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { hasAddress, type Lan, monotonicMs } from '@incus/drivers/network/floating/lan.js';
+import { Log } from '../log.js';
+import { Loop } from '../loop.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { LanOf } from '../networks/listeners/lan.port.js';
+import { StoreOf } from '../store.port.js';
+import { KERNEL_DELAY_MS, LEASE_MS, RENEW_MS, RESTART_MS, START_MS } from './lease-times.js';
+
+const WITHOUT_QUORUM_MS = 100;
+/** Only for an address that somebody has deleted from its interface. */
+const RENEW_UNLIMITED_MS = 20_000;
+
+interface Hold {
+  /** Empty for an address that is only announced by BGP. */
+  readonly link: string;
+  /** The database has this member's promise of {@link UNLIMITED}, and no transaction is taking it back. */
+  isUnlimited: boolean;
+  /** When the host loses the address. Undefined until the first renewal: an earlier daemon may have left any lifetime. */
+  untilMs: number | undefined;
+  /** Of the last renewal. */
+  failure?: Error | undefined;
+}
+
+/**
+ * The floating addresses that this member holds.
+ *
+ * 1. The host has an address only until {@link LEASE_MS} after the member last asked for its quorum and then found itself as the holder.
+ * 2. A longer hold is promised in the database before it begins, and the promise is taken back only after it has ended.
+ * 3. A renewal writes nothing and starts no process.
+ */
+@Injectable()
+export class FloatingLeases {
+  /** Called when a renewal has failed: see {@link failureOf}. */
+  onFailure: () => void = () => undefined;
+  /** Called when the member has not confirmed its quorum for a whole lease, and when it has done so again. */
+  onLapse: (isLapsed: boolean) => void = () => undefined;
+  private isLapsed = false;
+  private readonly holds = new Map<string, Hold>();
+  private readonly renewals = new Loop(
+    () => this.renew(),
+    (err) => {
+      this.log.error({ err }, 'could not renew floating addresses');
+      this.renewals.after(RENEW_MS);
+    },
+  );
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @LanOf private readonly lan: Lan,
+    @Log private readonly log: Log,
+  ) {}
+
+  get addresses(): string[] {
+    return [...this.holds.keys()];
+  }
+
+  /** Undefined for an address that is not held. */
+  linkOf(address: string): string | undefined {
+    return this.holds.get(address)?.link;
+  }
+
+  /** Why the host does not have the address, such as an interface without a carrier. */
+  failureOf(address: string): Error | undefined {
+    return this.holds.get(address)?.failure;
+  }
+
+  /** Call only when this member has the row, and the lease of the former holder is over. */
+  begin(address: string, link: string): Promise<void> {
+    this.holds.set(address, { link, isUnlimited: false, untilMs: undefined });
+    this.log.info({ address, link }, 'holding a floating address');
+    return this.renewNow();
+  }
+
+  /** Frees the address, so that the next holder need not wait. Call only when the lease of the former holder is over. */
+  async release(address: string, link: string): Promise<void> {
+    this.holds.delete(address);
+    if (link !== '') await this.lan.drop(link, address);
+    await this.store.transaction(async (tx) => deleteHolder(tx, address, this.thisMember.id));
+    this.log.info({ address }, 'released a floating address');
+  }
+
+  /** Takes the address from the host and leaves the database alone. */
+  async forget(address: string): Promise<void> {
+    const link = this.linkOf(address);
+    this.holds.delete(address);
+    if (link) await this.lan.drop(link, address);
+  }
+
+  /** Whether {@link promise} has something to do. @param promisedMs As the database has it. */
+  needsPromise(address: string, isUnlimited: boolean, promisedMs: number): boolean {
+    return this.holds.get(address)?.isUnlimited !== isUnlimited || promisedMs !== (isUnlimited ? UNLIMITED : 0);
+  }
+
+  /** Makes a hold independent of the quorum, or dependent on it again. @throws Fault `unavailable` without a quorum */
+  async promise(address: string, isUnlimited: boolean): Promise<void> {
+    const hold = this.holds.get(address);
+    if (hold === undefined) return;
+    if (isUnlimited) hold.isUnlimited = (await this.storePromise([address], UNLIMITED)).length > 0;
+    else hold.isUnlimited = false;
+    await this.renewNow();
+    if (isUnlimited || hold.failure !== undefined) return;
+    if (!Number.isFinite(hold.untilMs)) throw new Fault('unavailable', 'The hold stays as it is until this member has a quorum');
+    await this.storePromise([address], 0);
+  }
+
+  /** Keeps the addresses that the last daemon has left until this one has started. Only once, so that a daemon that keeps failing loses them. */
+  async coverStart(): Promise<void> {
+    const untilMs = monotonicMs() + START_MS - KERNEL_DELAY_MS;
+    const left = this.store.readNow(listHolders).filter((row) => row.nodeId === this.thisMember.id && row.promisedMs === RESTART_MS);
+    if (left.length === 0) return;
+    const present = left.filter(({ address, link }) => link === '' || hasAddress(this.lan.addresses(), address));
+    const promised = await this.storePromise(
+      present.map(({ address }) => address),
+      START_MS,
+    );
+    for (const { address, link } of present) if (link !== '' && promised.includes(address)) await this.lan.hold(link, address, untilMs);
+  }
+
+  /** Leaves the addresses on the host until the next daemon has started. */
+  async stop(): Promise<void> {
+    const limited = this.addresses.filter((address) => this.holds.get(address)?.isUnlimited === false);
+    const untilMs = monotonicMs() + RESTART_MS - KERNEL_DELAY_MS;
+    try {
+      const promised = limited.length === 0 ? [] : await this.storePromise(limited, RESTART_MS);
+      await this.renewals.stop();
+      for (const address of promised) await this.extend(address, untilMs);
+    } finally {
+      await this.renewals.stop();
+      await this.lan.close();
+    }
+  }
+
+  /** @returns The addresses that are still this member's. */
+  private storePromise(addresses: readonly string[], promisedMs: number): Promise<string[]> {
+    return this.store.transaction(async (tx) => {
+      const own = addresses.flatMap((address) => findHolder(tx, address) ?? []).filter(({ nodeId }) => nodeId === this.thisMember.id);
+      for (const row of own) if (promisedMs > 0 || row.promisedMs !== promisedMs) putHolder(tx, { ...row, promisedMs });
+      return own.map(({ address }) => address);
+    });
+  }
+
+  private renewNow(): Promise<void> {
+    this.renewals.cancel();
+    return this.renewals.now();
+  }
+
+  private async renew(): Promise<void> {
+    if (this.holds.size === 0) return;
+    // What is read may be as old as the question.
+    const askedAtMs = monotonicMs();
+    if (!(await this.confirm())) return this.renewals.after(WITHOUT_QUORUM_MS);
+    const own = new Set(this.store.readNow(listHolders).flatMap(({ address, nodeId }) => (nodeId === this.thisMember.id ? [address] : [])));
+    await Promise.all(
+      [...this.holds].map(([address, { isUnlimited }]) =>
+        own.has(address) ? this.extend(address, isUnlimited ? Infinity : askedAtMs + LEASE_MS) : this.forget(address),
+      ),
+    );
+    const isAtRest = [...this.holds.values()].every(({ untilMs }) => untilMs === Infinity);
+    this.renewals.after(isAtRest ? RENEW_UNLIMITED_MS : Math.max(0, askedAtMs + RENEW_MS - monotonicMs()));
+  }
+
+  private async confirm(): Promise<boolean> {
+    const isConfirmed = await this.store.caughtUp(0).then(
+      () => true,
+      (error: unknown) => (error instanceof Fault && error.kind === 'unavailable' ? false : Promise.reject(error as Error)),
+    );
+    const isLapsed = !isConfirmed && [...this.holds.values()].some(({ untilMs = Infinity }) => untilMs < monotonicMs());
+    if (isLapsed === this.isLapsed) return isConfirmed;
+    this.isLapsed = isLapsed;
+    if (isLapsed) this.log.warn({ addresses: this.addresses }, 'floating addresses have ended, because this member has no quorum');
+    this.onLapse(isLapsed);
+    return isConfirmed;
+  }
+
+  private async extend(address: string, untilMs: number): Promise<void> {
+    const hold = this.holds.get(address);
+    if (hold === undefined) return;
+    try {
+      if (hold.link === '' || (await this.lan.hold(hold.link, address, untilMs))) hold.untilMs = untilMs;
+      hold.failure = undefined;
+    } catch (error) {
+      hold.failure = error as Error;
+      this.onFailure();
+    }
+  }
+}

@@ -1,0 +1,12 @@
+/** The times of floating addresses. All members must agree on {@link LEASE_MS} (decision 80). */
+
+/** A hold ends this long after its member last asked for its quorum. The kernel counts whole seconds, which leaves half of one spare. */
+export const LEASE_MS = 2_500;
+export const RENEW_MS = 500;
+/** What a daemon that stops promises for its successor process. */
+export const RESTART_MS = 30_000;
+/** What that process promises once more, for its start. */
+export const START_MS = 60_000;
+/** The kernel may end a hold this much too late while no helper process runs. */
+export const KERNEL_DELAY_MS = 2_000;
+export const PROBE_MS = 300;

@@ -1,0 +1,76 @@
+/** Where the targets of a mesh network's forwards and load balancers are, and whether they can serve. */
+import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-balancer.js';
+import { expandPorts } from '@incus/api/values/port-range.js';
+import { findBackend } from '@incus/db/repositories/networks/mesh-backends.repository.js';
+import { findPortWith, hasMeshes, type MeshPortRecord } from '@incus/db/repositories/networks/mesh.repository.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listLoadBalancers, type LoadBalancerRecord } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
+import { parsePorts } from '@incus/drivers/network/addresses/port-ranges.js';
+import type { BackendStatus, MeshBalancer, MeshListeners } from '@incus/drivers/network/config/mesh-spec.js';
+import { targetsOf } from '@incus/drivers/network/firewall/forward-rules.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import type { Peers } from '../../member/peers.js';
+
+/** Their changes can change the listeners of mesh networks. */
+export const LISTENER_TABLES: readonly string[] = ['networks', 'networks_forwards', 'networks_forwards_config', 'networks_load_balancers'];
+
+type Members = Pick<Peers, 'find' | 'isReachable'>;
+
+/** The mesh networks that have forwards or load balancers, each with their addresses. */
+export function listeningMeshes(view: View): (NetworkRecord & { readonly listenAddresses: readonly string[] })[] {
+  if (!hasMeshes(view)) return [];
+  return listNetworks(view, '', undefined)
+    .filter((network) => capabilitiesOf(network).portsInDatabase)
+    .map((network) => {
+      const listeners = [...listNetworkForwards(view, network.id), ...listLoadBalancers(view, network.id)];
+      return { ...network, listenAddresses: listeners.map(({ listenAddress }) => listenAddress) };
+    })
+    .filter(({ listenAddresses }) => listenAddresses.length > 0);
+}
+
+/** Undefined for an address that a guest has given itself, or that nobody has. */
+export const portAt = (view: View, network: number, address: string): MeshPortRecord | undefined =>
+  findPortWith(view, network, address.includes(':') ? 'ipv6' : 'ipv4', canonicalValue(address));
+
+/** The target addresses of each listen address of a network. */
+export const targetsByListener = (view: View, network: number): Map<string, string[]> =>
+  new Map([
+    ...listNetworkForwards(view, network).map((one) => [one.listenAddress, targetsOf(one).filter(Boolean)] as const),
+    ...listLoadBalancers(view, network).map((one) => [one.listenAddress, one.backends.map((backend) => backend.target_address)] as const),
+  ]);
+
+export function meshListeners(view: View, network: number, self: number, members: Members): MeshListeners {
+  const targets = new Set([...targetsByListener(view, network).values()].flat().map(canonicalValue));
+  return {
+    balancers: listLoadBalancers(view, network).map((balancer) => withStatus(view, balancer, members)),
+    localTargets: [...targets].filter((address) => portAt(view, network, address)?.nodeId === self),
+  };
+}
+
+function withStatus(view: View, { networkId, listenAddress, backends, ports }: LoadBalancerRecord, members: Members): MeshBalancer {
+  const statusOf = (address: string): BackendStatus => {
+    const port = portAt(view, networkId, address);
+    if (!port?.instanceId) return 'unknown';
+    const [status = 'unknown', node] = [findBackend(view, port.instanceId)?.status, members.find(port.nodeId)];
+    return status === 'offline' || node === undefined || members.isReachable(node) ? status : 'silent';
+  };
+  return { listenAddress, ports, backends: backends.map((backend) => ({ ...backend, status: statusOf(backend.target_address) })) };
+}
+
+/** Each backend has one status for all its ports. */
+export function backendHealth(view: View, balancer: LoadBalancerRecord, members: Members): NetworkLoadBalancerState['backend_health'] {
+  const entries = withStatus(view, balancer, members).backends.map(({ name, target_address: address, status }) => {
+    const ports = balancer.ports.flatMap(({ protocol, listen_port: list, target_backend: names }) => {
+      const ranges = names.includes(name) ? parsePorts(list) : [];
+      return expandPorts(typeof ranges === 'string' ? [] : ranges).map((port) => ({
+        ...{ protocol, port },
+        status: status === 'silent' ? 'offline' : status,
+      }));
+    });
+    return [name, { address, ports }] as const;
+  });
+  return Object.fromEntries(entries);
+}

@@ -1,0 +1,125 @@
+import { networkInterfaces } from 'node:os';
+import { createInterface } from 'node:readline';
+import { Fault } from '@incus/base/fault.js';
+import { type RunningProcess, runOk, SESSION, start } from '../../host/programs/process.js';
+import { contains, formatIp, type IpInterface, networkOf, parseCidr, parseIp } from '../addresses/ip-address.js';
+
+export interface LinkAddress {
+  readonly link: string;
+  readonly cidr: IpInterface;
+  readonly isEthernet: boolean;
+}
+
+/** The networks that this host is attached to, for floating addresses. */
+export interface Lan {
+  /** Of the interfaces that have a carrier. It includes floating addresses. */
+  addresses(): LinkAddress[];
+  /** @returns The MAC address of a different host that has the address, as soon as it answers. @throws Fault */
+  probe(link: string, address: string, ms: number): Promise<string | undefined>;
+  /**
+   * Gives the host the address, and announces it if it is new. The hold ends on time without this process.
+   * @param untilMs By {@link monotonicMs}, or infinite.
+   * @returns False if less than a second was left. Nothing has changed then.
+   * @throws Fault if the interface is gone or has no carrier
+   */
+  hold(link: string, address: string, untilMs: number): Promise<boolean>;
+  /** Takes effect after all earlier calls of {@link hold}. @throws Fault */
+  drop(link: string, address: string): Promise<void>;
+  /** Leaves the holds to the kernel. */
+  close(): Promise<void>;
+}
+
+/** The same in all processes of a host. */
+export const monotonicMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
+
+/** The interface address with the smallest subnet that contains an address. */
+export function linkFor(all: readonly LinkAddress[], address: string): LinkAddress | undefined {
+  const ip = parseIp(address);
+  const isOnLink = ({ cidr, isEthernet }: LinkAddress): boolean =>
+    ip !== undefined && isEthernet && cidr.prefix < (ip.family === 4 ? 32 : 128) && contains(networkOf(cidr), ip);
+  return all.filter(isOnLink).sort((a, b) => b.cidr.prefix - a.cidr.prefix)[0];
+}
+
+export const hasAddress = (all: readonly LinkAddress[], address: string): boolean =>
+  all.some(({ cidr }) => formatIp(cidr.address) === address);
+
+export const linkAddresses = (): LinkAddress[] =>
+  Object.entries(networkInterfaces()).flatMap(([label, list = []]) =>
+    list.flatMap(({ cidr: text, mac }) => {
+      const cidr = parseCidr(text ?? '');
+      return cidr === undefined ? [] : [{ link: label.replace(/:.*/, ''), cidr, isEthernet: mac !== '00:00:00:00:00:00' }];
+    }),
+  );
+
+/** For `--fake`. */
+export const NO_LAN: Lan = {
+  addresses: () => [],
+  probe: async () => undefined,
+  hold: async () => true,
+  drop: async () => undefined,
+  close: async () => undefined,
+};
+
+interface Helper {
+  readonly process: RunningProcess;
+  /** Each gets the answer to one order, oldest first. */
+  readonly waiting: ((answer: string) => void)[];
+}
+
+/** Works through `incus-sidecar`, which is started with the first hold and stays, so that a renewal starts no process. */
+export class HostLan implements Lan {
+  readonly addresses = linkAddresses;
+  private helper: Promise<Helper> | undefined;
+
+  constructor(private readonly sidecar: string) {}
+
+  async probe(link: string, address: string, ms: number): Promise<string | undefined> {
+    return (await runOk([this.sidecar, 'probe', link, address, String(ms)], { timeoutMs: ms + 10_000 })).trim() || undefined;
+  }
+
+  async hold(link: string, address: string, untilMs: number): Promise<boolean> {
+    return (await this.order('hold', link, address, Number.isFinite(untilMs) ? untilMs : 0)) === 'ok';
+  }
+
+  async drop(link: string, address: string): Promise<void> {
+    await this.order('drop', link, address);
+  }
+
+  async close(): Promise<void> {
+    const helper = await this.helper?.catch(() => undefined);
+    helper?.process.stdin.end();
+    await helper?.process.exited.catch(() => undefined);
+  }
+
+  private async order(verb: string, link: string, address: string, ...more: number[]): Promise<string> {
+    const { process, waiting } = await (this.helper ??= this.open());
+    const answer = await new Promise<string>((resolve) => {
+      if (!process.stdin.writable) return resolve(ENDED);
+      waiting.push(resolve);
+      process.stdin.write(`${[verb, link, address, ...more].join(' ')}\n`);
+    });
+    if (answer === 'ok' || answer === 'late') return answer;
+    throw new Fault('internal', `Failed to ${verb} address ${address} on "${link}": ${answer}`);
+  }
+
+  private async open(): Promise<Helper> {
+    const process = await start([this.sidecar, 'floating'], { ...SESSION, env: {} }).catch((error: unknown) => {
+      this.helper = undefined;
+      throw error;
+    });
+    const waiting: Helper['waiting'] = [];
+    let complaint = '';
+    process.stderr.on('data', (text: Buffer) => (complaint += text.toString()));
+    createInterface({ input: process.stdout }).on('line', (line) => waiting.shift()?.(line));
+    const end = (): void => {
+      this.helper = undefined;
+      process.stdin.destroy();
+      for (const answer of waiting.splice(0)) answer(complaint.trim() || ENDED);
+    };
+    process.stdin.on('error', () => undefined);
+    void process.exited.then(end, end);
+    return { process, waiting };
+  }
+}
+
+const ENDED = 'The helper process has ended';

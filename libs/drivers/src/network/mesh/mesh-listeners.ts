@@ -1,0 +1,84 @@
+/** Forwards and load balancers of a mesh network. Every member has the rules of all of them. */
+import { isDeepStrictEqual } from 'node:util';
+import { conflict } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { canonicalValue } from '../addresses/canonical-values.js';
+import { formatCidr } from '../addresses/ip-address.js';
+import { enableHairpin } from '../bridge/hairpin-ports.js';
+import type { MeshBalancer } from '../config/mesh-spec.js';
+import type { NetworkSpec } from '../driver.js';
+import { forwardLines } from '../firewall/forward-rules.js';
+import { chain, policyOf } from '../firewall/nft-network.js';
+import { guardChains, guardedDnat, setsOf } from '../floating/address-guard.js';
+import { hasAddress, linkAddresses } from '../floating/lan.js';
+import type { MeshPlan } from './mesh-plan.js';
+
+export const listenAddressesOf = ({ forwards = [], mesh }: NetworkSpec): string[] =>
+  [...forwards, ...(mesh?.listeners?.balancers ?? [])].map(({ listenAddress }) => listenAddress);
+
+export const listenerChains = (bridge: string): string[] => [...guardChains(bridge), `lstpstrt.${bridge}`];
+
+/** Chains of the table `inet`. */
+export function listenerLines(plan: MeshPlan): string[] {
+  const { spec, bridge } = plan;
+  const addresses = listenAddressesOf(spec);
+  if (addresses.length === 0) return [];
+  const dnat = [...forwardLines({}, spec.forwards ?? []).dnat, ...(spec.mesh?.listeners?.balancers ?? []).flatMap(balancerLines)];
+  return [
+    ...guardedDnat(bridge, addresses, dnat),
+    // Before the NAT of the whole network.
+    ...chain(`lstpstrt.${bridge}`, 'nat hook postrouting priority 99', sourceLines(plan, addresses)),
+  ];
+}
+
+/** Backends take turns: the first of three gets every third connection, the second every other of the rest. */
+function balancerLines({ listenAddress, backends, ports }: MeshBalancer): string[] {
+  const byName = new Map(backends.map((backend) => [backend.name, backend]));
+  return ports.flatMap(({ protocol, listen_port, target_backend: names }) => {
+    const named = names.flatMap((name) => byName.get(name) ?? []).filter(({ status }) => status !== 'offline');
+    // The instances of a silent member run on if only its daemon is down.
+    const heard = named.filter(({ status }) => status !== 'silent');
+    const used = heard.length > 0 ? heard : named;
+    return used.flatMap(({ target_address, target_port }, index) => {
+      const port = { description: '', protocol, listen_port, target_port, target_address: canonicalValue(target_address) };
+      const turn = index === used.length - 1 ? '' : ` numgen inc mod ${used.length - index} 0`;
+      return forwardLines({}, [{ listenAddress, config: {}, ports: [port] }]).dnat.map((line) => line.replace(' dnat ', `${turn} dnat `));
+    });
+  });
+}
+
+/**
+ * Replies must pass the member that has translated the connection. A local target sends them to its gateway, unless the client is in its
+ * subnet. Any other target would send them to a different member, so it sees this member's own address as the client.
+ */
+function sourceLines({ spec, settings, own }: MeshPlan, addresses: readonly string[]): string[] {
+  const local = new Map(setsOf(spec.mesh?.listeners?.localTargets ?? []));
+  return setsOf(addresses).flatMap(([ip, set]) => {
+    const field = ip === 'ip' ? 'ipv4' : 'ipv6';
+    const [family, source] = [settings[field], own?.[field]];
+    if (family === undefined || !source) return [];
+    const forwarded = `ct status dnat ct original ${ip} daddr ${set}`;
+    return [
+      ...(local.has(ip) ? [`${forwarded} ${ip} daddr ${local.get(ip)} ${ip} saddr != ${formatCidr(family.subnet)} accept`] : []),
+      `${forwarded} snat ${ip} to ${source}`,
+    ];
+  });
+}
+
+/** Only each member knows all its addresses. It holds a floating one only after these rules were applied. @throws Fault `conflict` */
+export function requireForeignListeners(before: NetworkSpec, after: NetworkSpec): void {
+  const known = new Set(listenAddressesOf(before));
+  const added = listenAddressesOf(after).filter((address) => !known.has(address));
+  const present = added.length === 0 ? [] : linkAddresses();
+  const own = added.find((address) => hasAddress(present, address));
+  if (own !== undefined) throw conflict(`Listen address ${quote(own)} is an address of this member`);
+}
+
+export function differsInListenersOnly(before: NetworkSpec, after: NetworkSpec): boolean {
+  const others = ({ id, config, acls, mesh }: NetworkSpec): object => ({ id, config, acls, mesh: { ...mesh, listeners: undefined } });
+  return isDeepStrictEqual(others(before), others(after));
+}
+
+export async function letTargetsBack({ spec, bridge, tunnel }: MeshPlan): Promise<void> {
+  if (listenAddressesOf(spec).length > 0) await enableHairpin(bridge, (port) => port !== tunnel?.name, policyOf(spec) !== undefined);
+}
