@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import type { VmFiles } from '../fixtures/machine.js';
 
-/** Adds the programs that pages run in containers to the BusyBox tree, and packs it as a split image. */
+/** Adds the programs that pages run in containers to the BusyBox tree, runs `/etc/rc.local` as Debian does, and packs it as a split image. */
 const PACK = `
 for program in /bin/bash /usr/bin/curl; do cp --parents -L $program $(ldd $program | grep -o '/[^ ]*') tree/rootfs; done
+echo '[ ! -x /etc/rc.local ] || /etc/rc.local' >>tree/rootfs/etc/rc
 tar -C tree -cJf metadata.tar.xz metadata.yaml templates
 mksquashfs tree/rootfs rootfs.squashfs -quiet -no-progress -comp lz4`;
 

@@ -74,6 +74,16 @@ signal_daemon() {
   eventually "test ! -e /proc/$(</run/incusd.pid)"
 }
 
+# power_off: the machine's cable, daemon, fence and containers go at once. Its kernel keeps its interfaces and rules.
+power_off() {
+  local file
+  in_lab ip link set "$(cable)" nomaster
+  for file in /run/incusd.pid /run/incus/fence /run/incus/*/init; do kill -KILL "$(cut -d' ' -f1 "$file")" || true; done
+  rm -f /run/incus/lease
+}
+power_on() { in_lab ip link set "$(cable)" master switch0 && systemctl start incusd; }
+cable() { echo "port$(address | cut -d. -f4)-0"; }
+
 # A pool, a bridge, the default profile and the image "debian".
 minimal_server() {
   systemctl start incusd

@@ -4,6 +4,8 @@ const YES = 'echo yes';
 const STOP = 'systemctl stop incusd.socket incusd';
 const FILE = { FILE: 'echo $LAB/exported.db' };
 const THREE_VOTERS = `eventually 'incus cluster list -f csv | grep -cE "database(-leader)?(.?,|$)" | has 3'`;
+const HELLO = 'has hello <$OUTPUT';
+const BOTH_PROTECTED = `eventually 'incus replication list | grep CURRENT | grep -c AUTOMATIC | has 2'`;
 const ALL_RUN = `eventually 'incus list -f csv -c s | grep -c RUNNING | has 3'`;
 
 export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
@@ -34,19 +36,27 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
     ],
   },
   'docs/protection/high-availability.md': {
-    setup: 'systemctl start incusd; machine two three; for name in two three; do on $name "systemctl start incusd"; done',
+    setup: 'systemctl start incusd; machine two three client; for name in two three; do on $name "systemctl start incusd"; done',
     steps: [
       { at: 'incus admin init --preseed', on: ['two'], words: { TOKEN: 'tail -n 1 $OUTPUT' } },
       { at: 'incus admin init --preseed', on: ['three'], words: { TOKEN: 'tail -n 1 $OUTPUT' }, after: THREE_VOTERS },
+      { at: 'incus network create', on: ['one'] },
+      { at: 'curl', on: ['client'], after: HELLO },
       { at: 'incus config set cluster.healing_threshold', on: ['one'] },
-      { at: 'incus replication list', after: `has CURRENT <$OUTPUT; eventually 'incus replication list | has AUTOMATIC'` },
-      { at: 'incus replication failover', after: 'incus list web -f csv -c sL | has RUNNING,two' },
-      { at: STOP, before: `eventually 'incus replication list | has CURRENT'` },
-      { at: 'incus list web', on: ['two'], before: `eventually 'incus list web -f csv -c sL | has RUNNING,two'` },
-      { at: 'incus exec web', after: 'has hello <$OUTPUT' },
+      { at: 'incus replication list', after: BOTH_PROTECTED },
+      { at: 'curl', on: ['client'], before: 'on one power_off', after: HELLO },
+      { at: 'incus list', on: ['two'], after: `eventually 'incus list web -f csv -c sL | has RUNNING,two'` },
       { at: 'incus replication list', after: 'has "from one, lost up to" <$OUTPUT' },
-      { at: 'systemctl start incusd', on: ['one'] },
+      { at: 'incus cluster restore', on: ['one'], before: 'power_on' },
       { at: 'incus snapshot list', after: 'has failover- <$OUTPUT; incus list web -f csv -c sL | has RUNNING,one' },
+      { at: 'incus replication list', after: BOTH_PROTECTED },
+      { at: 'curl', on: ['client'], before: 'on two power_off', after: HELLO },
+      {
+        at: 'incus replication failover',
+        on: ['one'],
+        before: `on two power_on; ${BOTH_PROTECTED}`,
+        after: 'incus list db -f csv -c sL | has RUNNING,two',
+      },
     ],
   },
   // The disk is not full here: test/system/full-disk-runbook.test.ts fills one.

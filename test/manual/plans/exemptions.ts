@@ -12,6 +12,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
     reason: 'Needs Docker Hub. test/system/application-containers.test.ts runs such commands with a registry of its own',
   },
   {
+    page: 'docs/protection/high-availability.md',
+    commands: /apt-get install/,
+    reason: "Needs Debian's mirror. The lab's image has BusyBox",
+  },
+  {
     page: 'docs/storage/cephfs.md',
     commands: /^incus /,
     reason: 'Needs CephFS in the kernel. test/storage/tour-cephfs.sh runs such commands',
