@@ -50,8 +50,13 @@ describe('a member that is evacuated', () => {
     cluster.ok(1, 'launch', 'tiny', 'stays', '--quiet', '--target', 'm1', '-c', 'cluster.evacuate=stop');
     cluster.ok(1, 'init', 'tiny', 'idle', '--quiet', '--target', 'm1', '-c', 'cluster.evacuate=stop');
     cluster.ok(1, 'launch', 'tiny', 'forced', '--quiet', '--target', 'm1', '-c', 'cluster.evacuate=force-stop');
+    cluster.ok(1, 'launch', 'tiny', 'taken', '--quiet', '--target', 'm1', '-c', 'cluster.evacuate=force-stop');
     cluster.ok(2, 'cluster', 'evacuate', 'm1', '--force', '--quiet');
     expect(statusOf('m1')).toBe('Evacuated');
+    // Otherwise the next start of the daemon on m2 would start it.
+    cluster.ok(2, 'move', 'taken', '--target', 'm2', '--quiet');
+    expect(cluster.ok(2, 'config', 'get', 'taken', 'volatile.last_state.power').trim()).toBe('STOPPED');
+    cluster.ok(2, 'delete', 'taken');
     expect(cluster.table(3, 'nsL')).toEqual(['forced,STOPPED,m1', 'idle,STOPPED,m1', 'stays,STOPPED,m1']);
     expect(cluster.refused(2, 'launch', 'tiny', 'new', '--target', 'm1')).toContain('Cluster member is evacuated');
     expect(cluster.refused(2, 'start', 'stays')).toContain('Cluster member is evacuated');

@@ -74,7 +74,10 @@ export function planRelocation(
   const profileProject = effectiveProject(view, project.name, 'profiles');
   const names = changes.profiles ?? instance.profiles;
   const profiles = requestedProfiles(view, profileProject, names);
-  const renewed: ConfigMap = name === instance.name ? {} : { 'volatile.cloud-init.instance-id': randomUUID() };
+  const renewed: ConfigMap = {
+    ...(name === instance.name ? {} : { 'volatile.cloud-init.instance-id': randomUUID() }),
+    ...(leavesEvacuatedMember(view, instance, changes) ? { 'volatile.last_state.power': 'STOPPED' } : {}),
+  };
   const config: ConfigMap = {
     ...instance.config,
     ...changes.config,
@@ -130,6 +133,16 @@ export function planRelocation(
     snapshots: snapshots.map((snapshot) => ({ ...snapshot, devices: snapshotDevices(snapshot, profiles, root) })),
   };
 }
+
+/**
+ * The restore of a member starts the instances that its evacuation has stopped. One that an operator moves away first stays stopped, and
+ * must not start with the next daemon of its new member.
+ */
+const leavesEvacuatedMember = (view: View, { nodeId, config }: InstanceRecord, changes: Changes & { readonly nodeId: number }): boolean =>
+  changes.isScheduled !== true &&
+  changes.nodeId !== nodeId &&
+  config['volatile.last_state.power'] === 'RUNNING' &&
+  findNodeById(view, nodeId)?.state === 'evacuated';
 
 /** Dependent volumes follow their instance to a different pool. */
 const dependentsIn = (pool: string | undefined, devices: DevicesMap): DevicesMap =>
