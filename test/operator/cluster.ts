@@ -5,10 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { killDnsmasqs } from '../fixtures/mesh-pair.js';
 import { quickRepository } from '../fixtures/restic-repository.js';
 import { Api } from '../harness/daemons/api-call.js';
 import { ROOT } from '../harness/root.js';
 import { Clients, type Reply } from './clients.js';
+import { Hosts } from './hosts.js';
 import { Lists } from './lists.js';
 import { Markers } from './markers.js';
 import { observe } from './observe.js';
@@ -28,12 +30,17 @@ export class OperatedCluster {
 
   private constructor(
     private readonly members: FakeCluster,
-    readonly isReal: boolean,
+    private readonly hosts: Hosts | undefined,
   ) {}
 
+  get isReal(): boolean {
+    return this.hosts !== undefined;
+  }
+
   static async start(isReal: boolean): Promise<OperatedCluster> {
-    const members = await (isReal ? FakeCluster.startReal('operator', MEMBERS.length) : FakeCluster.start('operator', MEMBERS.length));
-    const cluster = new OperatedCluster(members, isReal);
+    const hosts = isReal ? await Hosts.make(MEMBERS.length) : undefined;
+    const members = await (hosts ? FakeCluster.startOn('operator', hosts.all) : FakeCluster.start('operator', MEMBERS.length));
+    const cluster = new OperatedCluster(members, hosts);
     await cluster.fill().catch(async (error: unknown) => {
       await cluster.dispose();
       throw error;
@@ -92,10 +99,15 @@ export class OperatedCluster {
 
   /** @param rows A table, with a condition or without. */
   async count(member: string, rows: string): Promise<number> {
-    const body = { database: 'global', query: `SELECT count(*) FROM ${rows}` };
+    return Number((await this.row(member, `SELECT count(*) FROM ${rows}`))[0]);
+  }
+
+  /** The first row of a query's result. */
+  async row(member: string, query: string): Promise<unknown[]> {
+    const body = { database: 'global', query };
     const { status, error, metadata } = await this.api(member).call('POST', '/internal/sql', { body });
     if (status !== 200) throw new Error(`POST /internal/sql: ${status} ${error}`);
-    return (metadata as { Results: [{ rows: [[number]] }] }).Results[0].rows[0][0];
+    return (metadata as { Results: [{ rows: [unknown[]] }] }).Results[0].rows[0];
   }
 
   /** The preseed with which a removed member joins again. */
@@ -133,8 +145,13 @@ export class OperatedCluster {
         for (const project of ['default', 'team']) await this.run(member, `stop --all --force --project ${project}`);
     this.clients.close();
     for (const api of this.apis.values()) api.close();
-    for (const member of MEMBERS) await this.daemon(member).discard();
+    for (const daemon of MEMBERS.map((member) => this.daemon(member))) {
+      await daemon.crash();
+      if (this.isReal) killDnsmasqs(daemon);
+      await daemon.discard();
+    }
     await this.members.dispose();
+    this.hosts?.dispose();
     rmSync(this.work, { recursive: true });
   }
 

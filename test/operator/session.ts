@@ -6,6 +6,7 @@ import { HANG, type Reply } from './clients.js';
 import type { OperatedCluster } from './cluster.js';
 import { differences } from './compare.js';
 import { disturb, untilIdle } from './disturb.js';
+import { MeshCheck } from './mesh/mesh-check.js';
 import { OutageRun } from './outage.js';
 import { type Attempt, certainArchive, ordersOf, predict, wasDue } from './outcomes.js';
 import { matches } from './routes.js';
@@ -28,6 +29,7 @@ const RENAMES = /^(rename a (volume|network)|move a volume to a pool)$/;
 const MISSING_REFERENCE = /has no volume|Failed to load network|volumes of the instance were changed during/;
 /** Only the start after the change has failed. */
 const DONE_BUT_STOPPED = /is restored, but the instance did not start.*Storage pool volume not found/;
+const WRONG_MESH = 'a mesh network is wrong';
 
 interface Ran extends Attempt {
   readonly step: Command;
@@ -41,7 +43,11 @@ export class Session {
   /** What the status said before an outage. Undefined without one. */
   promised: readonly Protection[] | undefined;
 
-  constructor(private readonly cluster: OperatedCluster) {}
+  private readonly meshes: MeshCheck;
+
+  constructor(private readonly cluster: OperatedCluster) {
+    this.meshes = new MeshCheck(cluster);
+  }
 
   async run(action: Action): Promise<Finding | undefined> {
     if (action.outage !== undefined) return this.survive(action.outage);
@@ -75,11 +81,21 @@ export class Session {
     if (wrong instanceof Impossible) return finding('it succeeded, but must be refused', [wrong.message]);
     if (wrong.length > 0) return finding(titleOfWrongResult(ran), wrong);
     const problem = ran.map((one) => this.problemOf(one, ran, before, action)).find((one) => one !== undefined);
-    return problem === undefined ? undefined : finding(problem);
+    if (problem !== undefined) return finding(problem);
+    const ofMeshes = await this.meshes.problems(
+      this.state.world,
+      action.commands.map(({ kind }) => kind),
+    );
+    return ofMeshes.length === 0 ? undefined : finding(WRONG_MESH, ofMeshes);
   }
 
   /** After a finding, continues from what the cluster shows. @returns A finding if that cannot be deleted. */
-  async startOver(): Promise<Finding | undefined> {
+  startOver(): Promise<Finding | undefined> {
+    this.meshes.forget();
+    return this.adoptAll();
+  }
+
+  private async adoptAll(): Promise<Finding | undefined> {
     const world = await this.cluster.observe(MEMBERS[0], true).catch(messageOf);
     if (typeof world === 'string') return { title: 'the cluster does not answer', details: [world] };
     this.state = { world, archive: emptyArchive() };
@@ -90,11 +106,16 @@ export class Session {
   private async survive(outage: Outage): Promise<Finding | undefined> {
     if (!MEMBERS.every((member) => member in this.state.world.members)) return undefined;
     const run = new OutageRun(this.cluster, this.state.world, outage);
-    const finding = (await run.run()) ?? (await this.startOver());
+    const finding = (await run.run()) ?? (await this.adoptAll()) ?? (await this.meshesAfter(outage));
     this.promised = run.promised;
     const healed = run.promised.filter(({ location, failover }) => location === outage.member && failover.status === 'automatic');
     if (finding === undefined) this.succeeded.push(...healed.map(() => 'heal'));
     return finding;
+  }
+
+  private async meshesAfter({ kind }: Outage): Promise<Finding | undefined> {
+    const details = await this.meshes.problems(this.state.world, []);
+    return details.length === 0 ? undefined : { title: `${kind}: ${WRONG_MESH}`, details };
   }
 
   private async perform({ commands, disturbance }: Action, members: readonly string[]): Promise<Ran[]> {

@@ -51,11 +51,16 @@ export const INSTANCE_STEPS: Record<string, StepKind> = {
     choose(choice) {
       const [place, vm] = [choice.instancePlace(), choice.flag('--empty --vm --device root,size=1MiB')];
       const storage = place.pool === 'default' ? '' : vm ? `--device root,pool=${place.pool}` : `--storage ${place.pool}`;
+      const network = choice.of(['', ...Object.keys(choice.world.networks)]);
       return {
-        command: `create ${vm || 'tiny'} ${place.name} ${onMember(place)} ${storage}`,
+        command: `create ${vm || 'tiny'} ${place.name} ${onMember(place)} ${storage} ${network && `--network ${network}`}`,
         effect(world) {
           requireThat(isInService(world, place.member), 'a member in service');
-          putInstance(world, newInstance(place, vm ? 'virtual-machine' : 'container'));
+          if (network !== '') get(world.networks, network);
+          putInstance(world, {
+            ...newInstance(place, vm ? 'virtual-machine' : 'container'),
+            nics: network === '' ? {} : { eth0: network },
+          });
         },
       };
     },

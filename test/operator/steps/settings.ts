@@ -3,6 +3,10 @@ import { follow, followProfile, replaceProfile } from '../relations.js';
 import { add, get, requireThat, take } from '../world.js';
 import { inProject, type Step, type StepKind } from './step.js';
 
+/** Its DNS server asks nobody else. */
+const MESH = '--type=mesh raw.dnsmasq=no-resolv';
+const BRIDGE = 'ipv4.address=none ipv6.address=none';
+
 export const createProfile = (name: string): Step => ({
   command: `profile create ${name}`,
   effect: (world) => add(world.profiles, name, ''),
@@ -81,12 +85,12 @@ export const SETTING_STEPS: Record<string, StepKind> = {
     },
   },
   'create a network': {
-    weight: 2,
+    weight: 8,
     route: 'POST /1.0/networks',
     choose(choice) {
-      requireThat(!choice.host.isReal, 'a host for each member');
-      const name = choice.name('network', 2);
-      return { command: `network create ${name} ipv4.address=none ipv6.address=none`, effect: (world) => add(world.networks, name, true) };
+      requireThat(Object.keys(choice.world.networks).length < 2 || choice.flag('anyway') !== '', 'few networks');
+      const [name, keys] = [choice.name('network', 3), choice.of([MESH, MESH, MESH, BRIDGE])];
+      return { command: `network create ${name} ${keys}`, effect: (world) => add(world.networks, name, true) };
     },
   },
   'rename a network': {
