@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
  * The CPU time of all threads, in nanoseconds.
  * @param {number} pid
  */
-function processorTime(pid) {
+export function processorTime(pid) {
   return readdirSync(`/proc/${pid}/task`).reduce(
     (sum, thread) => sum + Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')[0]),
     0,

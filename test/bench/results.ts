@@ -12,7 +12,20 @@ export const conditions = (): string =>
 
 /** Replaces a benchmark's section of docs/reference/performance.md. Only whole runs do that, so that no section mixes two runs. */
 export function writeResult(
-  name: 'storage' | 'backups' | 'store' | 'cluster' | 'machines' | 'access' | 'lists' | 'ovn' | 'oci' | 'tenants' | 'console' | 'ceph',
+  name:
+    | 'storage'
+    | 'backups'
+    | 'store'
+    | 'cluster'
+    | 'machines'
+    | 'access'
+    | 'lists'
+    | 'ovn'
+    | 'mesh'
+    | 'oci'
+    | 'tenants'
+    | 'console'
+    | 'ceph',
   text: string,
 ): void {
   writeFileSync(join(ROOT, `test/bench/results/${name}.md`), `${text.trim()}\n`);

@@ -96,7 +96,9 @@ try {
   for (const daemon of daemons) await daemon.dispose().catch((error) => console.error(`clean-up: ${error.message}`));
 }
 if (!flags['no-write'] && !flags.only && !flags.against) write();
-for (const more of flags.all ? ['access', 'storage', 'ceph', 'backups', 'machines', 'cluster', 'store', 'ovn', 'lists', 'console'] : []) {
+for (const more of flags.all
+  ? ['access', 'storage', 'ceph', 'backups', 'machines', 'cluster', 'store', 'mesh', 'ovn', 'lists', 'console']
+  : []) {
   const args = ['run', '--silent', `bench:${more}`, '--', ...(flags['no-write'] ? ['--no-write'] : [])];
   if (spawnSync('npm', args, { cwd: root, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
 }

@@ -45,6 +45,11 @@ export class Lan {
     return `${SUBNET}.${at + 1}`;
   }
 
+  /** The name of its network namespace. */
+  machine(at: number): string {
+    return `${this.prefix}-${at}`;
+  }
+
   /** Plugs the network of this process into the switch. @returns its number, for {@link address} and as the sender in {@link cut} */
   plugHere(): number {
     ip('link', 'add', this.prefix, 'type', 'veth', 'peer', 'name', 'here', 'netns', this.switch);
@@ -143,10 +148,6 @@ export class Lan {
 
   private get switch(): string {
     return `${this.prefix}-switch`;
-  }
-
-  private machine(at: number): string {
-    return `${this.prefix}-${at}`;
   }
 
   private of(at: number): Troubles {
