@@ -148,7 +148,7 @@ async function drain(stream: AsyncIterable<Buffer>): Promise<void> {
   }
 }
 
-/** Puts pieces together and writes them with back-pressure. */
+/** Writes many pieces with one system call and with back-pressure. They are not copied, so they must not change. */
 export class GatheringWriter {
   private pieces: Buffer[] = [];
   private bytes = 0;
@@ -169,18 +169,22 @@ export class GatheringWriter {
   }
 
   private async flush(): Promise<void> {
-    const chunk = Buffer.concat(this.pieces, this.bytes);
+    const { pieces } = this;
     this.pieces = [];
     this.bytes = 0;
-    await writeTo(this.stream, chunk);
+    await writeTo(this.stream, pieces);
   }
 }
 
 /** Writes with back-pressure. @throws Error when the reader is gone */
-export async function writeTo(stream: Writable, chunk: Buffer): Promise<void> {
-  if (chunk.length === 0) return;
+export async function writeTo(stream: Writable, pieces: readonly Buffer[]): Promise<void> {
+  const filled = pieces.filter(({ length }) => length > 0);
+  if (filled.length === 0) return;
   if (stream.destroyed) throw new Error('The reader is gone');
-  if (stream.write(chunk)) return;
+  stream.cork();
+  for (const piece of filled) stream.write(piece);
+  stream.uncork();
+  if (!stream.writableNeedDrain && !stream.destroyed) return;
   await new Promise<void>((resolve, reject) => {
     const settle = (failure?: Error): void => {
       stream.removeListener('drain', drained);

@@ -152,7 +152,7 @@ class Walk {
   /** @throws What the walk ended with */
   async take(chunk: Buffer): Promise<void> {
     // It may know enough before the end. A write fails only when the walk has ended, and its outcome follows.
-    if (!this.copy.destroyed) await writeTo(this.copy, chunk).catch(() => undefined);
+    if (!this.copy.destroyed) await writeTo(this.copy, [chunk]).catch(() => undefined);
     if (this.copy.destroyed) await this.outcome;
   }
 
