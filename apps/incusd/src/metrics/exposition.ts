@@ -28,30 +28,3 @@ export const gaugeText = (name: string, help: string, samples: readonly Sample[]
   samples.length === 0
     ? ''
     : heading(name, 'gauge', help) + samples.map(([labels, value]) => `${name}{${labelsText(labels)}} ${Number(value)}\n`).join('');
-
-const PIECE_BYTES = 256 * 1024;
-
-/**
- * Text that grows line by line, as bytes: tens of thousands of small strings would keep the garbage collector busy. In pieces, which
- * are never copied.
- */
-export class LongText {
-  private readonly full: Buffer[] = [];
-  private piece = Buffer.allocUnsafe(PIECE_BYTES);
-  private length = 0;
-
-  get pieces(): readonly Buffer[] {
-    return [...this.full, this.piece.subarray(0, this.length)];
-  }
-
-  add(line: string): void {
-    // No character of a string takes more in UTF-8.
-    const bytesMax = 3 * line.length;
-    if (this.length + bytesMax > this.piece.length) {
-      this.full.push(this.piece.subarray(0, this.length));
-      this.piece = Buffer.allocUnsafe(Math.max(bytesMax, PIECE_BYTES));
-      this.length = 0;
-    }
-    this.length += this.piece.write(line, this.length);
-  }
-}

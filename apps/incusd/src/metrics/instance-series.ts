@@ -1,5 +1,5 @@
 import type { InstanceFigures, NetworkFigures } from '@incus/drivers/instance/capabilities/measuring.js';
-import { heading, labelsText, labelText, type LongText, type SeriesType } from './exposition.js';
+import { heading, labelsText, labelText, type SeriesType } from './exposition.js';
 
 /** A running instance and what was measured. */
 export interface MeasuredInstance {
@@ -84,23 +84,20 @@ const SERIES: readonly (readonly [name: string, type: SeriesType, help: string, 
   ['time_seconds', 'gauge', 'Clock of the instance, in seconds since the Unix epoch.', (all, note) => note(all.timeSeconds)],
 ];
 
-/** Writes one series after the other, and lets go in between; those without samples are left out. */
-export function* writeInstanceSeries(instances: readonly MeasuredInstance[], text: LongText): Generator<void> {
+/** Yields the text of one series after the other. That of a series without samples is empty. */
+export function* instanceSeries(instances: readonly MeasuredInstance[]): Generator<string> {
   // Their names come after all other labels.
-  const owners = instances.map(({ name, project, type }) => labelsText({ name, project, type }));
+  const owners = instances.map(({ name, project, type }) => `${labelsText({ name, project, type })}} `);
   for (const [name, type, help, values] of SERIES) {
-    let hasSamples = false;
-    let owner = '';
+    const start = `incus_${name}{`;
+    let [lines, owner] = ['', ''];
     const note: Note = (value, labels) => {
-      if (value === undefined) return;
-      if (!hasSamples) text.add(heading(`incus_${name}`, type, help));
-      hasSamples = true;
-      text.add(`incus_${name}{${labels === undefined ? '' : `${labels},`}${owner}} ${value}\n`);
+      if (value !== undefined) lines += labels === undefined ? `${start}${owner}${value}\n` : `${start}${labels},${owner}${value}\n`;
     };
-    for (const [index, { figures }] of instances.entries()) {
+    instances.forEach(({ figures }, index) => {
       owner = owners[index] ?? '';
       values(figures, note);
-    }
-    yield;
+    });
+    yield lines === '' ? '' : heading(`incus_${name}`, type, help) + lines;
   }
 }

@@ -11,9 +11,8 @@ import { measuredProjects } from '../access/rights.js';
 import { clock } from '../clock.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
-import { LongText } from './exposition.js';
 import { InstanceMeasurements } from './instance-measurements.js';
-import { type MeasuredInstance, writeInstanceSeries } from './instance-series.js';
+import { instanceSeries, type MeasuredInstance } from './instance-series.js';
 import { ServerMetrics } from './server-metrics.js';
 import { HttpsListener } from '../server/https-listener.js';
 
@@ -58,10 +57,11 @@ export class MetricsService {
     const allowed = this.allowed(caller, certificate);
     const kept = this.measured();
     const view = JSON.stringify([project, allowed === undefined ? null : [...allowed].sort()]);
-    const written = kept.texts.get(view) ?? this.write(await kept.instances, project, allowed);
+    const written = kept.texts.get(view) ?? kept.instances.then((instances) => this.write(instances, project, allowed));
     kept.texts.set(view, written);
-    const own = await this.server.text(allowed);
-    return [...(await written), Buffer.from(`${own}# EOF\n`)];
+    // The server's own series are written while the drivers measure.
+    const [pieces, own] = await Promise.all([written, this.server.text(allowed)]);
+    return [...pieces, Buffer.from(`${own}# EOF\n`)];
   }
 
   /** Others get their turn between series: a thousand instances are tens of thousands of lines. */
@@ -71,9 +71,12 @@ export class MetricsService {
     allowed: ReadonlySet<string> | undefined,
   ): Promise<readonly Buffer[]> {
     const shown = instances.filter((one) => (project === '' || one.project === project) && (allowed?.has(one.project) ?? true));
-    const text = new LongText();
-    for (const _ of writeInstanceSeries(shown, text)) if (shown.length > CALM_COUNT) await turn();
-    return text.pieces;
+    const pieces: Buffer[] = [];
+    for (const text of instanceSeries(shown)) {
+      if (text !== '') pieces.push(Buffer.from(text));
+      if (shown.length > CALM_COUNT) await turn();
+    }
+    return pieces;
   }
 
   /** Where figures are to be had, as Prometheus' HTTP service discovery wants it. @throws Fault as {@link text} */

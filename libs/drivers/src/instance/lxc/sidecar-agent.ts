@@ -97,8 +97,14 @@ export class SidecarAgent {
     this.tell(`watch ${id} ${process.pid} ${process.startTicks}`);
   }
 
+  /** The orders of one turn leave in one write: a scrape has one for each container. */
   private tell(line: string): void {
-    this.running?.stdin.write(`${line}\n`);
+    const orders = this.running?.stdin;
+    if (orders?.writableCorked === 0) {
+      orders.cork();
+      process.nextTick(() => orders.uncork());
+    }
+    orders?.write(`${line}\n`);
   }
 
   private hear(line: string): void {
