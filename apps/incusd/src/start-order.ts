@@ -53,6 +53,7 @@ import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-ki
 import { within } from './deadline.js';
 import { Lifecycle, LifecycleOf, type StopRequest } from './lifecycle.js';
 import { Log } from './log.js';
+import { IdleHeap } from './idle-heap.js';
 import { DaemonMetrics } from './metrics/daemon-metrics.js';
 import { UplinkWatch } from './networks/watches/uplink-watch.js';
 import { ERRORS } from './networks/bgp/bgp-message.js';
@@ -189,6 +190,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { stop: () => nest.get<TrustedClock>(TrustedClockOf.token).stop() },
     nest.get<AuditTrail>(AuditTrailOf.token),
     { stop: () => nest.get(DaemonMetrics).close() },
+    new IdleHeap(log),
     nest.get(EnvironmentService),
     {
       start: () => syslog.listen(server.values().bool('core.syslog_socket')).catch(logFailure('could not open the syslog socket')),
