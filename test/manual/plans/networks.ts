@@ -16,6 +16,15 @@ export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus config device set web eth0 security.acls', kernelLacks: /needs a kernel with connection tracking/ },
     ],
   },
+  'docs/networks/mesh.md': {
+    setup:
+      'minimal_server; form_cluster two; incus project create shop -c features.networks=true -c restricted=true; incus launch debian old',
+    steps: [
+      { at: 'incus exec web', before: `for name in web db; do eventually "incus exec $name -- grep nameserver /etc/resolv.conf"; done` },
+      { at: 'incus network create net0 --type=mesh --project', after: 'incus network get net0 ipv4.address --project shop | has ^10.200' },
+      { at: 'incus restart', after: `eventually 'incus exec old -- ping -c1 -W1 db'` },
+    ],
+  },
   'docs/networks/floating-addresses.md': {
     setup: `minimal_server; form_cluster two; machine client; incus project create shop
       incus network create net0 --type=mesh ipv4.address=10.50.0.1/24; incus profile device set default eth0 network=net0
