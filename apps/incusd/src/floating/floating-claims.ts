@@ -58,7 +58,9 @@ export class FloatingClaims {
   /** The former holder may have confirmed its quorum just before the claim. @throws Fault `conflict` if the address still answers */
   private async beginAfterLease(address: string, link: string, signal: AbortSignal): Promise<void> {
     const endMs = monotonicMs() + LEASE_MS;
-    await clock.sleep(LEASE_MS - (link === '' ? 0 : PROBE_MS), signal);
+    // Both processes start within the wait: this starts the one that will hold the address.
+    if (link !== '') await this.lan.drop(link, address);
+    await clock.sleep(Math.max(0, endMs - 2 * PROBE_MS - monotonicMs()), signal);
     for (let user; (user = await this.probe(link, address, PROBE_MS)) !== undefined; await clock.sleep(PAUSE_MS, signal))
       if (monotonicMs() > endMs + KERNEL_DELAY_MS) throw inUse(address, user);
     await clock.sleep(Math.max(0, endMs - monotonicMs()), signal);
