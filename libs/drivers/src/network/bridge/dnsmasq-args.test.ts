@@ -6,7 +6,7 @@ const paths = { leases: 'L', hosts: 'H', raw: 'R', names: 'N', projectNames: 'PN
 const as = { user: 'nobody', group: 'incus' };
 const head =
   '--keep-in-foreground --strict-order --bind-interfaces --except-interface=lo --pid-file= --no-ping --interface=br0 --dhcp-rapid-commit --no-negcache --quiet-dhcp --quiet-dhcp6 --quiet-ra';
-const dhcp = '--dhcp-no-override --dhcp-authoritative --dhcp-leasefile=L --dhcp-hostsfile=H';
+const dhcp = '--dhcp-no-override --dhcp-authoritative --dhcp-leasefile=L --dhcp-hostsdir=H';
 const dns = '-s incus --interface-name _gateway.incus,br0 -S /incus/';
 /** With Incus, guests get the loopback names of their host. */
 const tail = '--no-hosts --addn-hosts=N --conf-file=R -u nobody -g incus';
@@ -96,5 +96,5 @@ test('the dnsmasq of IPv4 sends no router advertisements while IPv6 has no DHCP,
 
 test('dns.include_hosts=false keeps the names of the host out of DNS', () => {
   const args = dnsmasqArgs('br0', bridgeSettings('br0', { ...v4, 'dns.include_hosts': 'false' }), paths, as);
-  expect(args.filter((arg) => arg.includes('-hosts'))).toEqual(['--dhcp-hostsfile=H', '--no-hosts']);
+  expect(args.filter((arg) => arg.includes('-hosts'))).toEqual(['--dhcp-hostsdir=H', '--no-hosts']);
 });

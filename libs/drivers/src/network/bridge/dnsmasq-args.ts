@@ -29,7 +29,7 @@ const rangeText = (range: string): string => range.replaceAll('-', ',');
 const netmask = ({ prefix }: IpInterface): string => formatIp({ family: 4, value: (1n << 32n) - (1n << BigInt(32 - prefix)) });
 
 function dhcpBase(paths: DnsmasqPaths): string[] {
-  return ['--dhcp-no-override', '--dhcp-authoritative', `--dhcp-leasefile=${paths.leases}`, `--dhcp-hostsfile=${paths.hosts}`];
+  return ['--dhcp-no-override', '--dhcp-authoritative', `--dhcp-leasefile=${paths.leases}`, `--dhcp-hostsdir=${paths.hosts}`];
 }
 
 function ipv4Args(settings: BridgeSettings, paths: DnsmasqPaths): string[] {

@@ -39,8 +39,8 @@ export interface DnsmasqWanted {
  * 2. The pid file is deleted before a successor starts, and written afterwards. If it is missing but the configuration file exists, a crash
  *    may have left an unrecorded process. That process is found by its configuration file, which no other network shares. So no crash
  *    leaves a second dnsmasq.
- * 3. Changed hosts files need a SIGHUP, any other change a restart. The first SIGHUP after the daemon starts is always sent, because the
- *    previous daemon may have stopped with one pending.
+ * 3. dnsmasq reads a new hosts file by itself. A changed or removed one needs a SIGHUP, any other change a restart. The first SIGHUP after
+ *    the daemon starts is always sent, because the previous daemon may have stopped with one pending.
  *
  * Files are read and written synchronously: they are small, each call takes microseconds, and creating or deleting an instance waits for
  * about ten of them. The thread pool would add a millisecond.
@@ -132,21 +132,22 @@ export class DnsmasqProcess {
   }
 
   /**
-   * Replaces or removes one NIC's hosts file, and reloads dnsmasq soon. If the file is unchanged, a pending reload happens at once, because
-   * the caller is about to rely on it.
+   * Adds, replaces or removes one NIC's hosts file. If the file is unchanged, a pending reload happens at once, because the caller is about
+   * to rely on it.
    */
   setHost(fileName: string, line: string | undefined): void {
     const path = `${this.paths.hosts}/${fileName}`;
     if (line === undefined) this.hosts.delete(fileName);
     else this.hosts.set(fileName, line);
-    if (readText(path) === line) return this.flush();
+    const former = readText(path);
+    if (former === line) return this.flush();
     if (line === undefined) {
       rmSync(path, { force: true });
     } else {
       makeDirectory(this.paths.hosts);
       replaceFile(path, line);
     }
-    this.reloadSoon();
+    if (former !== undefined || this.writeNames()) this.reloadSoon();
   }
 
   /** Does a pending reload at once. */

@@ -40,7 +40,7 @@ export class MeshDnsmasq {
       replaceDirectory(this.names, names),
       replaceDirectory(this.options, new Map(local.map((port) => [fileOf(port), this.optionsOf(port)]))),
     ];
-    const args = [`--addn-hosts=${this.names}`, `--dhcp-optsfile=${this.options}`, `--conf-file=${tags}`];
+    const args = [`--hostsdir=${this.names}`, `--dhcp-optsdir=${this.options}`, `--conf-file=${tags}`];
     const hosts = new Map(local.map((port) => [fileOf(port), this.reservationOf(port)]));
     const [before] = this.host.helpers(bridge);
     await this.host.convergeDnsmasq(bridge, { settings, args, hosts, restart });
@@ -60,9 +60,7 @@ export class MeshDnsmasq {
     for (const port of before) this.shard(port).delete(port.hwaddr);
     for (const port of after) this.shard(port).set(port.hwaddr, this.namesOf(port));
     makeDirectory(this.names);
-    const changes = [...new Set([...before, ...after].map(shardOf))].map((name) =>
-      replaceChanged(`${this.names}/${name}`, this.textOf(name)),
-    );
+    for (const name of new Set([...before, ...after].map(shardOf))) replaceChanged(`${this.names}/${name}`, this.textOf(name));
     const [former, local] = [before.filter((port) => this.isLocal(port)), after.filter((port) => this.isLocal(port))];
     const staying = new Map(local.map((port) => [port.hwaddr, addressesOf(port)]));
     for (const port of former.filter(({ hwaddr }) => !staying.has(hwaddr))) {
@@ -70,10 +68,12 @@ export class MeshDnsmasq {
       dnsmasq.setHost(fileOf(port), undefined);
     }
     for (const port of local) {
-      changes.push(replaceChanged(`${this.options}/${fileOf(port)}`, this.optionsOf(port)));
+      replaceChanged(`${this.options}/${fileOf(port)}`, this.optionsOf(port));
       dnsmasq.setHost(fileOf(port), this.reservationOf(port));
     }
-    if (changes.includes(true)) dnsmasq.reloadSoon();
+    // dnsmasq reads new lines by itself, but forgets old ones only in a reload, which reads all files.
+    const names = new Set(after.map((port) => this.namesOf(port)));
+    if (before.some((port) => !names.has(this.namesOf(port)))) dnsmasq.reloadSoon();
     await this.endLeases(
       former.flatMap((port) => addressesOf(port).filter((address) => staying.get(port.hwaddr)?.includes(address) !== true)),
     );
