@@ -58,10 +58,11 @@ const isReleased = (released: Release, entity: string, key: string): boolean =>
   [released.documented, released.undocumented].some((keys) => keys[entity]?.includes(key));
 
 test.each(RELEASES)('every configuration key is either known to the release with schema $schema or gated', (released) => {
-  // These are gated as the features `ovnNicBus`, `storageBuckets`, `bucketBackups` and `sharedStorage`.
+  // These are gated as the features `ovnNicBus`, `storageBuckets`, `bucketBackups`, `sharedStorage` and `meshNetworks`.
   const keys = keysOfThisRelease().filter(
     ([entity, key]) =>
       !isBucketBackupKey(entity, key) &&
+      entity !== 'network_mesh' &&
       (released.schema >= NEWER_FEATURES.sharedStorage ||
         ((entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_') && !isOfRemoteDriver(entity))),
   );

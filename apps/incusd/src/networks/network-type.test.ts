@@ -163,7 +163,7 @@ test('a NIC on it gets the declared NIC type and keeps it from being deleted', a
 
 test('its keys are in the configuration metadata, and its member keys are member-specific', () => {
   const keys = configurationMetadata().configs['network_wire']?.['common']?.keys ?? [];
-  expect(keys.flatMap((key) => Object.keys(key))).toEqual(['wire.endpoint', 'wire.port', 'user.*']);
+  expect(keys.flatMap((key) => Object.keys(key))).toEqual(['user.*', 'wire.endpoint', 'wire.port']);
   expect(MEMBER_NETWORK_KEYS.has('wire.endpoint')).toBe(true);
 });
 
