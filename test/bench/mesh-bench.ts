@@ -58,6 +58,8 @@ export class MeshBench {
   }
 
   ok(...args: string[]): void {
+    // The command blocks this process, which would not notice that the daemon closes an idle connection.
+    this.api.close();
     this.mesh.pair.ok(...args);
   }
 
