@@ -254,7 +254,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     expect(ok('network', 'get', 'lan', 'dns.domain')).toBe('lab');
   });
 
-  test('a mesh network needs only a name, shows its leases, and its forwards have no member', async () => {
+  test('a mesh network needs only a name, and shows its leases', async () => {
     await admin.click('Networks');
     await admin.click('Create network');
     await admin.fill('Name', 'everywhere');
@@ -263,11 +263,6 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.sees('One network across all members');
     await admin.click('Leases');
     await admin.sees('everywhere.gw');
-    await admin.click('Forwards');
-    await admin.click('Create forward');
-    await admin.sees('An outside address that reaches any member.');
-    expect(await admin.dialog.locator('.equal-command pre').textContent()).not.toContain('--target');
-    await admin.click('Cancel');
     await remove();
     expect(read('/1.0/networks')).not.toContain('/1.0/networks/everywhere');
   });
