@@ -12,8 +12,8 @@ import {
 } from '@incus/db/repositories/networks/network-forwards.repository.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
-import { checkForwardAddresses, forwardSize, planForward } from '@incus/drivers/network/firewall/forward-rules.js';
-import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { checkForwardAddresses, forwardSize, planForward, targetsOf } from '@incus/drivers/network/firewall/forward-rules.js';
+import { formatIp, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import type { ForwardCapabilities } from '@incus/drivers/network/network-type.js';
 import type { AddressForward } from '@incus/drivers/network/driver.js';
 import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
@@ -181,7 +181,14 @@ function requireFewPorts(view: View, network: NetworkRecord, put: NetworkForward
 
 /** @throws Fault `invalid` */
 function checkForward({ type, config }: NetworkRecord, forward: AddressForward, former?: NetworkForwardRecord): void {
-  planForward(config, forward);
+  const { family } = planForward(config, forward).listen;
+  // Without a subnet any target would pass, also an instance of a different project.
+  if (
+    capabilitiesOf({ type }).portsInDatabase &&
+    targetsOf(forward).some(Boolean) &&
+    parseCidr(config[`ipv${family}.address`] ?? '') === undefined
+  )
+    throw invalid(`The network has no IPv${family} subnet for the targets`);
   checkForwardAddresses(config, forward, former);
   if (!requireForwards({ type }).snat && forward.ports.some(({ snat }) => snat === true))
     throw invalid('SNAT can only be used with bridge networks');

@@ -50,6 +50,14 @@ test('a new subnet must contain the targets', async () => {
   expect(await change('10.77.0.1/16')).toBe('');
 });
 
+test('a forward gets no target after its network has lost the subnet', async () => {
+  await slice.ok('POST', FORWARDS, { listen_address: '198.51.100.1' });
+  await slice.ok('PUT', '/1.0/networks/net0', { config: { ...SUBNETS, 'ipv4.address': 'none' } });
+  const ports = [{ protocol: 'tcp', listen_port: '22', target_address: '10.78.0.5' }];
+  for (const content of [{ config: { target_address: '10.78.0.5' } }, { ports }])
+    expect(await errorOf('PUT', `${FORWARDS}/198.51.100.1`, content)).toContain('has no IPv4 subnet');
+});
+
 test('BGP announces a listen address from its holder only, unless it does not float', async () => {
   await slice.ok('POST', FORWARDS, { listen_address: '198.51.100.1' });
   expect(await announced()).toEqual([]);

@@ -116,6 +116,19 @@ test('a new subnet or range gives all ports new addresses, and a different key c
   expect(new Set(ports().map(({ ipv4, ipv6 }) => `${ipv4} ${ipv6}`))).toEqual(new Set(['10.8.0.10 null', '10.8.0.20 null']));
 });
 
+test('a NIC has no address of SLAAC while the network sends no router advertisements', async () => {
+  await create({ ...SUBNETS, 'ipv6.ra': 'false' });
+  await add(1);
+  expect(portOf(1)?.ipv6).toBeNull();
+  await slice.ok('PATCH', '/1.0/networks/net0', { config: { 'ipv6.ra': 'true' } });
+  expect(portOf(1)?.ipv6).toBe('fd42:9::1266:6aff:fe00:1');
+});
+
+test('the number of ranges is limited', async () => {
+  const ranges = Array(17).fill('10.9.0.2-10.9.0.9').join(',');
+  expect((await create({ ...SUBNETS, 'ipv4.dhcp.ranges': ranges })).error).toContain('at most 16 ranges');
+});
+
 test('projects whose names differ only in case get different DNS labels', async () => {
   await create();
   await addProject(2, 'Shop');
@@ -141,7 +154,7 @@ test('a restricted project gets subnets from its grant only', async () => {
   expect((await create({ 'raw.dnsmasq': 'no-resolv' }, 'aa', '?project=shop')).error).toContain('cannot be set in restricted');
   for (const name of ['aa', 'bb']) await create({}, name, '?project=shop');
   const networks: Network[] = await slice.ok('GET', '/1.0/networks?project=shop&recursion=1');
-  expect(networks.map(({ config }) => config['ipv4.address']).sort()).toEqual(['10.200.0.1/24', '10.200.1.1/24']);
+  expect(networks.map(({ config }) => config['ipv4.address'] ?? '').sort()).toEqual(['10.200.0.1/24', '10.200.1.1/24']);
   expect((await create({}, 'cc', '?project=shop')).error).toContain('no free IPv4 subnet');
   const wider = await slice.ask('PATCH', '/1.0/networks/aa?project=shop', { config: { 'ipv4.address': '10.200.0.1/22' } });
   expect(wider.error).toContain('is not allowed in project');

@@ -62,6 +62,19 @@ describe('bridge commands', () => {
     ]);
   });
 
+  test('further IPv4 addresses go behind a new gateway, and stay otherwise', () => {
+    const mesh = { ...settings, otherAddresses: ['10.1.2.254/32'] };
+    const linesFor = (gateway: string): string[] =>
+      bridgeBatch('br0', mesh, mac, { ...asWanted, addresses: [gateway, '10.1.2.254/32', 'fd42::1/64'] });
+    expect(linesFor('10.1.2.1/24')).toEqual([]);
+    expect(linesFor('10.1.2.9/24')).toEqual([
+      'addr add 10.1.2.1/24 dev br0',
+      'addr del 10.1.2.9/24 dev br0',
+      'addr del 10.1.2.254/32 dev br0',
+      'addr add 10.1.2.254/32 dev br0',
+    ]);
+  });
+
   test('the output of ip is parsed', () => {
     const link = {
       ifname: 'br0',

@@ -93,10 +93,16 @@ export function bridgeBatch(name: string, settings: BridgeSettings, hwaddr: stri
     old.includes(':') && !wantedAddresses.includes(old) && wantedAddresses.some((address) => ipOf(address) === ipOf(old));
   const gone = addresses.filter(isInTheWay);
   for (const address of gone) lines.push(`addr del ${address} dev ${name}`);
-  for (const address of wantedAddresses) if (!addresses.includes(address)) lines.push(`addr add ${address} dev ${name}`);
+  // dnsmasq takes the first IPv4 address as the router and as its own, so the others go behind a new gateway.
+  const hasNewGateway = settings.ipv4 !== undefined && !addresses.includes(formatCidr(settings.ipv4.gateway));
+  const last = hasNewGateway ? settings.otherAddresses.filter((address) => !address.includes(':')) : [];
+  for (const address of wantedAddresses)
+    if (!addresses.includes(address) && !last.includes(address)) lines.push(`addr add ${address} dev ${name}`);
   for (const route of routes) if (!wantedRoutes.includes(route)) lines.push(`route del ${route} dev ${name} proto static`);
   for (const address of addresses)
-    if (!wantedAddresses.includes(address) && !gone.includes(address)) lines.push(`addr del ${address} dev ${name}`);
+    if (last.includes(address) || (!wantedAddresses.includes(address) && !gone.includes(address)))
+      lines.push(`addr del ${address} dev ${name}`);
+  for (const address of last) lines.push(`addr add ${address} dev ${name}`);
   for (const route of wantedRoutes) if (!routes.includes(route)) lines.push(`route add ${route} dev ${name} proto static`);
   return lines;
 }

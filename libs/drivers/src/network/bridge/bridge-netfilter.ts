@@ -1,7 +1,9 @@
+import { hasModule } from '../../host/checks/module-check.js';
 import { loadKernelModules } from '../../host/kernel/kernel.js';
 import { ipBatch } from '../../host/network/ip.js';
 import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import type { IpFamily } from '../addresses/ip-address.js';
+import { linkAttribute } from '../links/link-files.js';
 
 /** Whether bridged packets pass the host's firewall (br_netfilter), so that forwards apply to them too. */
 export const filtersBridges = async (family: IpFamily): Promise<boolean> =>
@@ -16,3 +18,12 @@ export async function filterBridge(name: string): Promise<void> {
   }
   await ipBatch([`link set dev ${name} type bridge nf_call_iptables 1 nf_call_ip6tables 1`]);
 }
+
+/** Undoes {@link filterBridge}. */
+export async function unfilterBridge(name: string): Promise<void> {
+  if ((await linkAttribute(name, 'bridge/nf_call_iptables')) === '1')
+    await ipBatch([`link set dev ${name} type bridge nf_call_iptables 0 nf_call_ip6tables 0`]);
+}
+
+/** Whether rules of the bridge family can have `meta ibrname`. The kernels of Debian and Ubuntu allow it. */
+export const matchesBridges = (): Promise<boolean> => hasModule('nft_meta_bridge', 'NFT_BRIDGE_META');

@@ -31,8 +31,8 @@ export async function setInterfaceSysctls(name: string, settings: BridgeSettings
   const filtering = `/sys/class/net/${name}/bridge/vlan_filtering`;
   // Kernels without VLAN filtering lack the file. Only NICs with VLANs need it, and they report that themselves.
   if (await exists(filtering)) {
-    await writeFile(filtering, '1').catch((error: unknown) => {
-      warn(`Failed enabling VLAN filtering on ${name}: ${messageOf(error)}`);
+    await writeFile(filtering, settings.filtersVlans ? '1' : '0').catch((error: unknown) => {
+      warn(`Failed ${settings.filtersVlans ? 'enabling' : 'disabling'} VLAN filtering on ${name}: ${messageOf(error)}`);
     });
   }
 }

@@ -45,6 +45,7 @@ export interface BridgeSettings {
   /** Whether it sends router advertisements. */
   readonly advertises: boolean;
   readonly snoopsMulticast: boolean;
+  readonly filtersVlans: boolean;
   readonly rawDnsmasq: string;
   /** Further addresses of the bridge, in canonical CIDR form. */
   readonly otherAddresses: readonly string[];
@@ -118,6 +119,7 @@ export function bridgeSettings(network: string, given: Readonly<Record<string, s
     servesHostNames: isTrueOrEmpty(get('dns.include_hosts')),
     advertises: get('ipv6.ra') === '' ? mode !== 'none' || servesGuests(ipv6) : isTrue(get('ipv6.ra')),
     snoopsMulticast: (isOpenVSwitch ? isTrue : isTrueOrEmpty)(get('bridge.multicast_snooping')),
+    filtersVlans: true,
     rawDnsmasq: get('raw.dnsmasq'),
     otherAddresses: [],
     isReservedOnly: false,

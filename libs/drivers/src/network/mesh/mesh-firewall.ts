@@ -4,7 +4,7 @@ import type { BridgeSettings } from '../config/bridge-settings.js';
 import { aclLines, type AclDirection, type AclPolicy } from '../firewall/acl-rules.js';
 import { BRIDGES, chain, dropChains, networkRuleset, NFT_TABLE, policyOf } from '../firewall/nft-network.js';
 import { familyOf, type MeshPlan, type MeshTunnel } from './mesh-plan.js';
-import { listenerChains, listenerLines } from './mesh-listeners.js';
+import { listenerChains, listenerLines, notToHost } from './mesh-listeners.js';
 
 const FAMILIES = [
   { field: 'ipv4', ip: 'ip' },
@@ -24,8 +24,11 @@ const clearLines = (bridge: string): string[] =>
 /** Removes what {@link meshRuleset} adds to the rules of a bridge. */
 export const meshClearRuleset = (bridge: string): string => `${clearLines(bridge).join('\n')}\n`;
 
-/** @throws Fault `invalid` for ACL rules that the host's firewall does not support */
-export function meshRuleset(plan: MeshPlan): string {
+/**
+ * @param kernel.matchesBridges Rules can ask for the bridge of a port.
+ * @throws Fault `invalid` for ACL rules that the host's firewall does not support
+ */
+export function meshRuleset(plan: MeshPlan, kernel = { matchesBridges: true }): string {
   const { bridge, settings, tunnel } = plan;
   const policy = policyOf(plan.spec);
   const named = (prefix: string, hook: string, rules: readonly string[]): string[] =>
@@ -33,16 +36,19 @@ export function meshRuleset(plan: MeshPlan): string {
   const lines = [
     ...clearLines(bridge),
     `table inet ${NFT_TABLE} {`,
-    ...named('meshraw', 'prerouting priority -300', tunnel ? untracked(tunnel, 'daddr') : []),
+    ...named('meshraw', 'prerouting priority -300', tunnel ? [...notSpoofed(tunnel), ...untracked(tunnel, 'daddr')] : []),
     ...named('meshrawout', 'output priority -300', tunnel ? untracked(tunnel, 'saddr') : []),
-    ...named('meshin', 'input priority -10', [...(tunnel ? fromMembersOnly(tunnel) : []), ...ownDnsRules(plan)]),
+    ...named('meshin', 'input priority -10', [...(tunnel ? fromMembersOnly(tunnel) : []), ...ownDnsRules(plan), ...notToHost(plan)]),
     ...named('meshfwd', 'forward priority -10', isolationRules(plan)),
     ...named('meshegress', 'forward priority filter', policy ? innerAcl(plan, policy, 'egress') : []),
     ...named('meshingress', 'forward priority filter', policy ? innerAcl(plan, policy, 'ingress') : []),
     ...listenerLines(plan),
     '}',
     `table bridge ${NFT_TABLE} {`,
-    ...named('meshpre', 'prerouting priority -250', arrivalRules(plan, policy !== undefined)),
+    ...named('meshpre', 'prerouting priority -250', [
+      ...(policy ? untaggedOnly(plan, kernel.matchesBridges) : []),
+      ...arrivalRules(plan, policy !== undefined),
+    ]),
     ...named('meshout', 'output priority -250', departureRules(plan)),
     '}',
   ];
@@ -88,11 +94,15 @@ function notFromGuests(tunnel: MeshTunnel): string[] {
   return [packetsOf(tunnel), ...(wireguard ? [`udp dport ${wireguard.port}`] : [])].map((packets) => `${packets} ${toMembers} drop`);
 }
 
-/** A guest can claim a member's address, but the route to that address does not lead to the guest. */
+/** A guest can claim a member's address, but the route to that address does not lead to the guest. Linux 5.15 checks that only before routing. */
+const notSpoofed = (tunnel: MeshTunnel): string[] =>
+  tunnel.wireguard ? [] : [`${outer(tunnel, 'daddr', [tunnel.local])} fib saddr . iif oif missing drop`];
+
+/** A packet that is tracked had a different destination when {@link notSpoofed} saw it. */
 function fromMembersOnly(tunnel: MeshTunnel): string[] {
   const { local, remotes } = tunnel;
   const ip = familyOf(local) === 4 ? 'ip' : 'ip6';
-  const arrival = tunnel.wireguard ? `iifname "${tunnel.wireguard.name}"` : 'fib saddr . iif oif exists';
+  const arrival = tunnel.wireguard ? `iifname "${tunnel.wireguard.name}"` : 'ct state untracked';
   const accepted = `${outer(tunnel, 'saddr', [...new Set(remotes.values())])} ${ip} daddr ${local} ${arrival} accept`;
   return [...(remotes.size === 0 ? [] : [accepted]), `${packetsOf(tunnel)} drop`];
 }
@@ -140,6 +150,15 @@ function innerAcl(plan: MeshPlan, { rules, defaults }: AclPolicy, direction: Acl
     ...memberSets(plan).flatMap(([ip, set]) => [`${ip} saddr ${set} accept`, `${ip} daddr ${set} accept`]),
     ...[...rules, ...defaults].filter((rule) => rule.direction === direction).flatMap((rule) => aclLines(rule, bridge)),
   ];
+}
+
+/** br_netfilter ignores frames with a VLAN tag, and a guest takes one of VLAN 0 as untagged. So they would pass all ACLs. */
+function untaggedOnly({ bridge, settings }: MeshPlan, matchesBridges: boolean): string[] {
+  const tagged = '@ll,96,16 { 0x8100, 0x88a8 }';
+  if (matchesBridges) return [`meta ibrname "${bridge}" ${tagged} drop`];
+  return FAMILIES.flatMap(({ field, ip }) =>
+    settings[field] ? [`meta protocol ${ip} ${ip} daddr ${formatCidr(settings[field].subnet)} ${tagged} drop`] : [],
+  );
 }
 
 /** Each member answers DHCP and router solicitations for its own guests only. */

@@ -31,6 +31,10 @@ export function listenerLines(plan: MeshPlan): string[] {
   ];
 }
 
+/** For the input hook. The gateway or a member as the target would open the host's own services on the listen address. */
+export const notToHost = ({ spec }: MeshPlan): string[] =>
+  setsOf(listenAddressesOf(spec)).map(([ip, set]) => `ct status dnat ct direction original ct original ${ip} daddr ${set} drop`);
+
 /** Backends take turns: the first of three gets every third connection, the second every other of the rest. */
 function balancerLines({ listenAddress, backends, ports }: MeshBalancer): string[] {
   const byName = new Map(backends.map((backend) => [backend.name, backend]));

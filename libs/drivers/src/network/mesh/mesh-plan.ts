@@ -55,6 +55,8 @@ export function meshPlan(spec: NetworkSpec): MeshPlan {
     servesHostNames: project === 'default' ? base.servesHostNames : isTrue(config['dns.include_hosts']),
     // A member would not hear which groups the guests of other members have joined.
     snoopsMulticast: false,
+    // With it, the kernel answers ARP and neighbour solicitations only from the entries of a VLAN interface.
+    filtersVlans: false,
   };
   return { spec, bridge, settings, self, members, own, tunnel: tunnelOf(spec, members, own) };
 }

@@ -2,6 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { byOwnRule, guarded, type KeyRules, NEVER, ruleIn, safe } from '@incus/api/values/key-rules.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
+import { entryCount } from '@incus/api/values/list-limits.js';
 import * as is from '@incus/api/values/value-checks.js';
 import { parseCidr } from '../addresses/ip-address.js';
 import { BRIDGE_RULES, checkNetworkName } from '../bridge/bridge-rules.js';
@@ -58,7 +59,10 @@ const OWN_TEXTS: KeyTexts = {
   ],
   'dns.include_hosts': ['DNS also has the names in `/etc/hosts` of the host.', '`true` in the default project, otherwise `false`'],
   'dns.mode': ['`managed`: instances are known by their names; `none`: no DNS names.', '`managed`'],
-  'ipv4.dhcp.ranges': ['IPv4 addresses that NICs without `ipv4.address` get, as `FIRST-LAST`, separated by commas.', 'all'],
+  'ipv4.dhcp.ranges': [
+    'IPv4 addresses that NICs without `ipv4.address` get, as at most 16 ranges `FIRST-LAST`, separated by commas.',
+    'all',
+  ],
   'ipv6.dhcp.ranges': ['The same for IPv6, with `ipv6.dhcp.stateful`.', 'all'],
   'mesh.encrypted': ['Encrypts the tunnels with WireGuard.', '`false`'],
   'mesh.encryption.port': ['UDP port of WireGuard, with `mesh.encrypted`.', `\`${WIREGUARD_PORT}\``],
@@ -83,10 +87,19 @@ export function checkMeshConfig(network: string, config: Config): void {
     if (key.startsWith('user.')) continue;
     const rule = ruleIn(MESH_RULES, key);
     if (rule === undefined) throw invalid(`Invalid option for network ${quote(network)} option ${quote(key)}`);
-    const complaint = rule(value) ?? (key.endsWith('.address') && key.startsWith('ipv') ? subnetError(value) : undefined);
+    const complaint = rule(value) ?? allocationError(key, value);
     if (complaint !== undefined) throw invalid(`Invalid value for network ${quote(network)} option ${quote(key)}: ${complaint}`);
   }
   checkBgpPeers(config);
+}
+
+/** Each allocation reads all of them within its transaction. */
+const RANGES_MAX = 16;
+
+function allocationError(key: string, value: string): string | undefined {
+  if (ofFamilies('address').includes(key)) return subnetError(value);
+  const hasTooMany = ofFamilies('dhcp.ranges').includes(key) && entryCount(value) > RANGES_MAX;
+  return hasTooMany ? `A mesh network can have at most ${RANGES_MAX} ranges` : undefined;
 }
 
 function subnetError(text: string): string | undefined {

@@ -6,7 +6,7 @@ import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { ownRules } from '../firewall/own-rules.js';
 import { withAddresses, withSubnets } from '../addresses/automatic-subnets.js';
 import { checkBridgeAddresses } from '../bridge/bridge-addresses.js';
-import { filterBridge } from '../bridge/bridge-netfilter.js';
+import { filterBridge, matchesBridges, unfilterBridge } from '../bridge/bridge-netfilter.js';
 import { checkNetworkName } from '../bridge/bridge-rules.js';
 import { type HostOptions, ManagedBridges, ownerOf } from '../bridge/managed-bridges.js';
 import type { MeshAccess, MeshPort } from '../config/mesh-spec.js';
@@ -95,7 +95,7 @@ export class MeshDriver implements NetworkDriver {
       if (applied?.isDoubtful !== false || !differsInListenersOnly(applied.plan.spec, network)) return false;
       requireForeignListeners(applied.plan.spec, network);
       const plan = { ...applied.plan, spec: network };
-      await this.host.writeRules(bridge, meshRuleset(plan));
+      await this.host.writeRules(bridge, await rulesetOf(plan));
       await letTargetsBack(plan);
       this.applied.set(bridge, { ...applied, plan });
       return true;
@@ -197,7 +197,7 @@ export class MeshDriver implements NetworkDriver {
     // After a failure, the next change of a port would bring the plain tunnel back.
     if (former !== undefined && isEncrypted(wanted.spec.config) && !isEncrypted(former.plan.spec.config)) this.applied.delete(bridge);
     const plan = await this.encryption.prepare(wanted);
-    const ruleset = meshRuleset(plan);
+    const ruleset = await rulesetOf(plan);
     // A route that the host has got since must not take a running network down.
     if (!isDeepStrictEqual(subnetsOf(former?.plan), subnetsOf(plan))) await requireFreeSubnets(plan);
     if (former !== undefined) requireForeignListeners(former.plan.spec, plan.spec);
@@ -205,7 +205,7 @@ export class MeshDriver implements NetworkDriver {
     await this.host.claiming(bridge, settings, GATEWAY_MAC, async () => {
       await writeFile(this.mark(bridge), '');
       const isNewLink = await this.host.convergeLink(bridge, settings, GATEWAY_MAC, ruleset);
-      if (policyOf(plan.spec) !== undefined) await filterBridge(bridge);
+      await (policyOf(plan.spec) === undefined ? unfilterBridge(bridge) : filterBridge(bridge));
       await letTargetsBack(plan);
       await convergeRoutes(plan);
       await this.encryption.convergeTunnel(plan);
@@ -237,5 +237,8 @@ export class MeshDriver implements NetworkDriver {
     return `${this.host.directory(bridge)}/mesh`;
   }
 }
+
+const rulesetOf = async (plan: MeshPlan): Promise<string> =>
+  meshRuleset(plan, { matchesBridges: policyOf(plan.spec) !== undefined && (await matchesBridges()) });
 
 const subnetsOf = (plan: MeshPlan | undefined): unknown[] => [plan?.settings.ipv4?.subnet, plan?.settings.ipv6?.subnet];
