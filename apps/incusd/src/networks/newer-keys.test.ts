@@ -34,3 +34,8 @@ test.each([
   expect((await slice.ask('POST', `/1.0/${kind}`, { name: 'new', config })).error).toEqual(refusal);
   expect((await slice.ask('PATCH', `/1.0/${kind}/known`, { config })).error).toEqual(refusal);
 });
+
+test('a mesh network cannot be created while a member runs an older release', async () => {
+  const { error } = await slice.ask('POST', '/1.0/networks', { name: 'new', type: 'mesh' });
+  expect(error).toMatch(/^Cannot create a mesh network.* member "old" runs an older one/);
+});
