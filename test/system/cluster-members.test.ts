@@ -111,6 +111,10 @@ describe('a member that is evacuated', () => {
     expect(cluster.table(1, 'nsL')).toEqual(['c1,STOPPED,m3']);
     cluster.ok(1, 'cluster', 'restore', 'm3', '--force', '--quiet');
     await until(() => cluster.table(1, 'nsL')[0] === 'c1,RUNNING,m3', 10_000, 'what was stopped to run again');
+    cluster.ok(1, 'cluster', 'evacuate', 'm3', '--force', '--quiet');
+    const skip = JSON.stringify({ action: 'restore', mode: 'skip' });
+    cluster.ok(1, 'query', '--wait', '-X', 'POST', '/1.0/cluster/members/m3/state', '-d', skip);
+    expect(cluster.ok(1, 'config', 'get', 'c1', 'volatile.last_state.power').trim()).toBe('STOPPED');
     cluster.ok(1, 'delete', '--force', 'c1');
   }, 60_000);
 });

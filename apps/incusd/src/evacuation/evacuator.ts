@@ -17,6 +17,7 @@ import {
   recordEvacuation,
 } from '@incus/db/repositories/cluster/nodes-evacuations.repository.js';
 import { findNodeById, type NodeRecord, type NodeState, setNodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Evacuation, EvacuationMode, InstancePlan } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../access/caller.js';
@@ -77,7 +78,13 @@ export class Evacuator {
       };
       return this.runner.run(caller, plans, watcher, signal);
     });
-    await this.finish(node.id, 'created', (tx) => tx.emit(memberEvent(caller, 'cluster-member-restored', node.name)));
+    const skipped = mode === 'skip' && node.state !== 'created' ? (await this.instances.of(node)).instances : [];
+    await this.finish(node.id, 'created', (tx) => {
+      // Otherwise the next daemon of this member would start them.
+      for (const { id } of skipped.filter(({ ranBefore, isRunning }) => ranBefore && !isRunning))
+        if (findInstanceById(tx, id)?.nodeId === node.id) patchInstanceConfig(tx, id, { 'volatile.last_state.power': 'STOPPED' });
+      tx.emit(memberEvent(caller, 'cluster-member-restored', node.name));
+    });
     const notices = [...ruleNotices(plans), ...this.store.readNow((view) => strandedNotices(view, node.name))];
     if (notices.length > 0) operation.updateMetadata({ x_notices: notices } satisfies ClusterNotices);
   }
