@@ -202,7 +202,9 @@ export class NicAttachments {
     // ACLs of a mesh network turn bridge netfilter on for its bridge.
     const isFiltered = capabilitiesOf(network).portsInDatabase && Boolean(config['security.acls']);
     const hairpin = hasListeners && (isFiltered || (await filtersBridges(4)) || (await filtersBridges(6)));
-    return { parent, mtu: mtu === '' ? undefined : Number(mtu), network: name, hairpin };
+    // The MTU of a mesh network follows the members' interfaces. A tap device or a hot-plugged NIC would get 1500.
+    const followed = capabilitiesOf(network).portsInDatabase ? await mtuOf(parent) : undefined;
+    return { parent, mtu: mtu === '' ? followed : Number(mtu), network: name, hairpin };
   }
 
   private named(view: View, project: string, name: string): NetworkRecord {
