@@ -87,7 +87,10 @@ export class FloatingWishes {
       listeningMeshes(view)
         .filter(floats)
         .flatMap(({ id }) =>
-          [...targetsByListener(view, id)].map(([address, all]) => [address, all.some((one) => isHere(id, one))] as const),
+          [...targetsByListener(view, id)]
+            // The first target often comes with a second command, and decides which member takes the address.
+            .filter(([, all]) => all.length > 0)
+            .map(([address, all]) => [address, all.some((one) => isHere(id, one))] as const),
         ),
     );
   }
