@@ -37,6 +37,21 @@ export interface ApplicantContent {
   readonly pools: readonly { readonly name: string; readonly driver: string; readonly isShared: boolean }[];
   readonly networks: readonly { readonly project: string; readonly name: string; readonly type: string; readonly addresses: ConfigMap }[];
   readonly instances: readonly ApplicantInstance[];
+  readonly ports: readonly ApplicantPort[];
+}
+
+/** A NIC on a mesh network. */
+export interface ApplicantPort {
+  /** Of the network. */
+  readonly project: string;
+  readonly network: string;
+  /** With its project, unless that is the default one: `PROJECT/NAME`. */
+  readonly instance: string;
+  readonly hwaddr: string;
+  /** IP addresses in its configuration. */
+  readonly fixed: readonly string[];
+  /** Other IP addresses that it uses now. None if the instance is stopped. */
+  readonly leased: readonly string[];
 }
 
 export interface ApplicantInstance {
@@ -55,9 +70,10 @@ export const ApplicantContentSchema: z.ZodType<ApplicantContent> = z
     pools: list(z.object({ name: text, driver: text, isShared: flag })),
     networks: list(z.object({ project: text, name: text, type: text, addresses: configMap })),
     instances: list(z.object({ project: text, name: text, profiles: list(text), inherited: configMap, acls: list(text) })),
+    ports: list(z.object({ project: text, network: text, instance: text, hwaddr: text, fixed: list(text), leased: list(text) })),
   })
   .nullish()
-  .transform((content) => content ?? { projects: [], pools: [], networks: [], instances: [] });
+  .transform((content) => content ?? { projects: [], pools: [], networks: [], instances: [], ports: [] });
 
 /** Fields of a newer version are skipped: what is wrong with its application is told in words. */
 export const ApplicationSchema: z.ZodType<Application> = z.object({

@@ -33,7 +33,6 @@ const STAYS = [
   'instances_moves',
   'lease_exemptions',
   'mesh_backends',
-  'mesh_ports',
   'projects_upgrade_names',
   'warnings',
 ];

@@ -19,7 +19,7 @@ import { hasBucketTables } from '../repositories/storage/storage-bucket-rows.js'
 export interface MemberContent {
   /** Projects, profiles, networks and pools, in the order in which they can be made. */
   readonly surroundings: readonly StoredObject[];
-  /** Images, volumes, buckets, instances and forwards, in the order in which they can be made. */
+  /** Images, volumes, buckets, instances, forwards and load balancers, in the order in which they can be made. */
   readonly own: readonly StoredObject[];
 }
 
@@ -57,7 +57,9 @@ export function readServerContent(view: View, nodeId: number): Pick<MemberConten
   return {
     own: [
       ...read('images', OWN_IMAGES),
-      ...(['storage_volumes', 'storage_buckets', 'instances', 'networks_forwards'] as const).flatMap((table) => read(table, '1')),
+      ...(['storage_volumes', 'storage_buckets', 'instances', 'networks_forwards', 'networks_load_balancers'] as const).flatMap((table) =>
+        read(table, '1'),
+      ),
     ],
   };
 }
@@ -130,7 +132,11 @@ const isImageOn = (view: View, id: number, nodeId: number): boolean =>
   view.get('SELECT 1 FROM images_nodes WHERE image_id = ? AND node_id = ?', id, nodeId) !== undefined;
 
 /** Columns that tell objects apart, where it is not `name`. */
-const NAMES: Readonly<Record<string, string>> = { images: 'fingerprint', networks_forwards: 'listen_address' };
+const NAMES: Readonly<Record<string, string>> = {
+  images: 'fingerprint',
+  networks_forwards: 'listen_address',
+  networks_load_balancers: 'listen_address',
+};
 
 /** Of the object that has the same name. Volumes, buckets and forwards of other members are others. */
 function keyOf(view: View, { table, columns, names }: StoredObject, nodeId = 0): number | undefined {
@@ -149,9 +155,11 @@ function keyOf(view: View, { table, columns, names }: StoredObject, nodeId = 0):
     sql += ' AND storage_pool_id = (SELECT id FROM storage_pools WHERE name = ?) AND (node_id IS NULL OR node_id = ?)';
     wanted.push(names['storage_pool_id']?.[0] ?? '', nodeId);
   }
-  if (table === 'networks_forwards') {
+  if (names['network_id'] !== undefined) {
     sql += ' AND network_id = (SELECT n.id FROM networks n JOIN projects o ON o.id = n.project_id WHERE o.name = ? AND n.name = ?)';
-    wanted.push(...(names['network_id'] ?? []));
+    wanted.push(...names['network_id']);
+  }
+  if (table === 'networks_forwards') {
     sql += ' AND (node_id IS NULL OR node_id = ?)';
     wanted.push(nodeId);
   }

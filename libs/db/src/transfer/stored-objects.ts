@@ -1,5 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
+import { hasTable } from '../repositories/core/has-table.js';
 import type { SqlValue } from '../sqlite/connection.js';
 import type { Tx, View } from '../store/store.js';
 
@@ -50,6 +51,7 @@ export const OBJECT_PARTS = {
     { table: 'networks_peers', owner: 'network_id', parts: [config('networks_peers', 'network_peer_id')] },
   ],
   networks_forwards: [config('networks_forwards', 'network_forward_id')],
+  networks_load_balancers: [config('networks_load_balancers', 'network_load_balancer_id')],
   storage_pools: [config('storage_pools', 'storage_pool_id'), { table: 'storage_pools_nodes', owner: 'storage_pool_id' }],
   storage_volumes: [
     config('storage_volumes', 'storage_volume_id'),
@@ -85,6 +87,8 @@ export const OBJECT_PARTS = {
       ],
     },
     { table: 'instances_backups', owner: 'instance_id' },
+    // A running guest keeps its addresses, so it cannot get new ones.
+    { table: 'mesh_ports', owner: 'instance_id' },
   ],
 } as const satisfies Readonly<Record<string, readonly Part[]>>;
 export type ObjectTable = keyof typeof OBJECT_PARTS;
@@ -139,7 +143,9 @@ function readObject(view: View, part: Part, row: Row, nodeId: number): StoredObj
       names[column] = JSON.parse(found.names) as string[];
     } else columns[column] = value;
   }
-  const parts = (part.parts ?? []).flatMap((below) =>
+  // A cluster that is being upgraded does not have this table yet.
+  const stored = (part.parts ?? []).filter(({ table }) => table !== 'mesh_ports' || hasTable(view, table));
+  const parts = stored.flatMap((below) =>
     view
       .all<Row>(`SELECT * FROM ${below.table} WHERE ${below.owner} = ? ORDER BY rowid`, row['id'] ?? null)
       .flatMap((one) => readObject(view, below, one, nodeId)),
@@ -170,6 +176,7 @@ export function insertParts(tx: Tx, { table, parts }: StoredObject, id: number, 
     // An alias may lead to another image by now, and a profile that new instances were to get may be gone.
     if (part.table === 'images_aliases' && isAliasTaken(tx, part)) continue;
     if (part.table === 'images_profiles' && findKey(tx, 'profile_id', part.names['profile_id'] ?? []) === undefined) continue;
+    if (part.table === 'mesh_ports' && !isPortFree(tx, part)) continue;
     insertObject(tx, part, nodeId, { [ownerColumn(table, part.table)]: id });
   }
 }
@@ -194,6 +201,14 @@ const isAliasTaken = (tx: Tx, { columns, names }: StoredObject): boolean =>
     names['project_id']?.[0] ?? '',
     columns['name'] ?? '',
   ) !== undefined;
+
+/** The store's rule gives new addresses to a NIC whose port is left out. */
+function isPortFree(view: View, { columns, names }: StoredObject): boolean {
+  const network = findKey(view, 'network_id', names['network_id'] ?? []);
+  const values = ['hwaddr', 'ipv4', 'ipv6'].map((column) => columns[column] ?? null);
+  const sql = 'SELECT 1 FROM mesh_ports WHERE network_id = ? AND (hwaddr = ? OR ipv4 = ? OR ipv6 = ?)';
+  return network !== undefined && view.get(sql, network, ...values) === undefined;
+}
 
 const findKey = (view: View, column: string, names: readonly string[]): number | undefined =>
   view.get<{ id: number }>(REFERENCES[column]?.key ?? '', ...names)?.id;

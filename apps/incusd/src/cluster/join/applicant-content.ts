@@ -1,12 +1,14 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { ApplicantContent } from '../../member/joining-messages.js';
+import { applicantPorts } from '../../networks/mesh/joining-ports.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 
 /** For a standalone server, which owns everything in its database. */
@@ -25,7 +27,8 @@ export function contentOf(view: View, { id, name }: { readonly id: number; reado
       name: network.name,
       type: network.type,
       addresses:
-        listNetworkForwards(view, network.id).length > 0 || instances.some((instance) => isOn(view, instance, network))
+        listNetworkForwards(view, network.id).length + listLoadBalancers(view, network.id).length > 0 ||
+        instances.some((instance) => isOn(view, instance, network))
           ? addressesOf(network.config)
           : {},
     })),
@@ -38,6 +41,7 @@ export function contentOf(view: View, { id, name }: { readonly id: number; reado
         .flatMap((nic) => (nic['security.acls'] ?? '').split(',').map((acl) => acl.trim()))
         .filter((acl) => acl !== ''),
     })),
+    ports: applicantPorts(view, instances),
   };
 }
 

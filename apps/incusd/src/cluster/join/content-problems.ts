@@ -9,6 +9,7 @@ import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.re
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import type { ApplicantContent, ApplicantInstance } from '../../member/joining-messages.js';
+import { portProblems } from '../../networks/mesh/joining-ports.js';
 import { addressesOf, featuresOf } from './applicant-content.js';
 
 /**
@@ -21,6 +22,7 @@ export function contentProblems(view: View, content: ApplicantContent, ignored: 
     ...content.pools.flatMap((pool) => poolProblems(view, pool)),
     ...content.networks.flatMap((network) => networkProblems(view, network)),
     ...content.instances.flatMap((instance) => instanceProblems(view, instance, ignored)),
+    ...content.ports.flatMap((port) => portProblems(view, port, ignored)),
   ];
   return [...new Set(problems)];
 }

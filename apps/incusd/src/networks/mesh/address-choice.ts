@@ -53,12 +53,18 @@ export class AddressChoice {
     const slaac = this.isLeased ? undefined : eui64Address(this.family.subnet, hwaddr);
     const only = this.fixed(configured) ?? (slaac && formatIp(slaac));
     if (only !== undefined) return this.isFreeFor(hwaddr, only) && this.fixed(only) !== undefined ? only : null;
+    if (former && this.offers(hwaddr, former) && this.isFreeFor(hwaddr, former)) return former;
     const ranges = this.ranges(this.family);
-    const kept = parseIp(former ?? '');
-    const isInRange = ({ value }: IpAddress): boolean => ranges.some(({ start, end }) => value >= start && value <= end);
-    if (kept && this.isAssignable(kept) && isInRange(kept) && this.isFreeFor(hwaddr, formatIp(kept))) return formatIp(kept);
     // Concurrent transactions would all want the lowest free address. A hash also gives a restored instance its former address.
     return this.firstFree(rotated(ranges, BigInt(`0x${createHash('sha256').update(hwaddr).digest('hex').slice(0, 16)}`)));
+  }
+
+  /** Whether a NIC without `ipvN.address` can have this address, if it is free. */
+  offers(hwaddr: string, text: string): boolean {
+    const address = parseIp(text);
+    if (this.family === undefined || address === undefined || !this.isAssignable(address)) return false;
+    if (!this.isLeased) return this.usesSlaac && eui64Address(this.family.subnet, hwaddr)?.value === address.value;
+    return this.ranges(this.family).some(({ start, end }) => address.value >= start && address.value <= end);
   }
 
   /** Members take the highest addresses, which users seldom want for their instances. */
