@@ -1,4 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
+import { MESH_NETWORK_TYPE } from '@incus/api/networks/network-types.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { listStoragePools, type StoragePoolRecord } from '../repositories/storage/storage-pools.repository.js';
 import type { Store, Tx, View } from '../store/store.js';
@@ -88,7 +89,7 @@ export function readMemberContent(view: View, nodeId: number, isShared: (pool: S
       ...read('networks_zones', inOwnProject),
       ...read('networks_address_sets', inOwnProject),
       ...read('networks_acls', inOwnProject),
-      ...read('networks', `${inOwnProject} AND id IN (SELECT network_id FROM networks_nodes WHERE node_id = ?)`),
+      ...read('networks', `${inOwnProject} AND id IN (SELECT network_id FROM networks_nodes WHERE node_id = ?)`).map(withoutMeshListeners),
       ...read('storage_pools', owned.pools),
     ],
     own: [
@@ -98,6 +99,12 @@ export function readMemberContent(view: View, nodeId: number, isShared: (pool: S
       ...read('instances', owned.instances),
     ],
   };
+}
+
+/** They stay with the cluster. A server that has left would take their floating addresses during a takeover, and never give them back. */
+function withoutMeshListeners(network: StoredObject): StoredObject {
+  if (network.columns['type'] !== MESH_NETWORK_TYPE.code) return network;
+  return { ...network, parts: network.parts.filter(({ columns }) => columns['listen_address'] === undefined) };
 }
 
 /** Puts projects, profiles, networks and pools into a database that is to be a member's own. What has the same name is replaced. */

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
-import { putOwnContent, readServerContent } from '@incus/db/transfer/member-content.js';
+import { putOwnContent, readMemberContent, readServerContent } from '@incus/db/transfer/member-content.js';
 import { NetworksSlice } from '../../../../../test/fixtures/networks-slice.js';
 import { contentOf } from '../../cluster/join/applicant-content.js';
 import { portProblems } from './joining-ports.js';
@@ -22,6 +22,10 @@ beforeEach(async () => {
 afterEach(() => Promise.all([server.dispose(), cluster.dispose()]));
 
 const run = () => server.sql("INSERT INTO instances_config (instance_id, key, value) VALUES (1, 'volatile.last_state.power', 'RUNNING')");
+const addBalancer = () =>
+  server.sql(
+    "INSERT INTO networks_load_balancers (network_id, listen_address, description, backends, ports) VALUES (1, '192.0.2.1', '', '[]', '[]')",
+  );
 const addOther = (nic: object) => cluster.addInstance('other', { network: 'net0', hwaddr: OTHER_MAC, ...nic }, { id: 1 });
 const problems = (ignored: readonly number[] = []): string[] =>
   server.store
@@ -36,12 +40,17 @@ async function addressAfterJoin(): Promise<string | undefined> {
 
 test('a running instance keeps its address, and a load balancer comes along', async () => {
   await run();
-  await server.sql(
-    "INSERT INTO networks_load_balancers (network_id, listen_address, description, backends, ports) VALUES (1, '192.0.2.1', '', '[]', '[]')",
-  );
+  await addBalancer();
   expect(problems()).toEqual([]);
   expect(await addressAfterJoin()).toBe('10.9.0.7');
   expect(cluster.store.readNow((view) => listLoadBalancers(view))).toHaveLength(1);
+});
+
+test('a member that leaves takes the addresses of its instances along, and no listen address', async () => {
+  await addBalancer();
+  const kept = JSON.stringify(server.store.readNow((view) => readMemberContent(view, 1, () => false)));
+  expect(kept).toContain('"ipv4":"10.9.0.7"');
+  expect(kept).not.toContain('192.0.2.1');
 });
 
 test('an address that is taken is replaced for a stopped instance, and blocks the join of a running one', async () => {
