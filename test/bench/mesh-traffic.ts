@@ -7,6 +7,9 @@ import { median } from './store-measure.js';
 
 const PINGS_PER_SECOND = 10_000;
 
+/** As on a host without Docker. A kernel with the module built in passes every bridged packet through the IP firewall. */
+const WITHOUT_BRIDGE_NETFILTER = 'for key in /proc/sys/net/bridge/bridge-nf-call-*; do [ ! -e $key ] || echo 0 >$key; done';
+
 interface Path {
   readonly from: Within;
   readonly to: Within;
@@ -19,6 +22,7 @@ export async function trafficRows(bench: MeshBench): Promise<Row[]> {
   try {
     const mesh = { from: await bench.guestOn('m1'), to: await bench.guestOn('m2'), address: bench.mesh.addressOf('on-m2') };
     const plain = await plainVxlan(lan);
+    for (const host of [0, 1].flatMap((at) => [lan.on(at), bench.mesh.pair.lan.on(at)])) await runIn(host, WITHOUT_BRIDGE_NETFILTER);
     const inTurns = async (measure: (path: Path, seconds: number) => Promise<number>): Promise<[number, number]> => {
       const results: [number[], number[]] = [[], []];
       for (let round = 0; round < rounds / 3; round++) {

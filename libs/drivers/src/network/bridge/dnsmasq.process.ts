@@ -6,7 +6,7 @@ import { inspectProcess, isRunning, signalProcess, startDetached, type ProcessId
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
 import { makeDirectory, readText, replaceChanged, replaceDirectory, replaceFile } from './dnsmasq-files.js';
-import { nicsIn, servedNames } from './dnsmasq-hosts.js';
+import { nicsIn, parseHostLine, servedNames } from './dnsmasq-hosts.js';
 import { LeaseWatch } from './lease-watch.js';
 import { parseLeaseFile } from './leases.js';
 import { macTags, type NamedNic, projectNames, projectOptions, type Tenancy, tenancyOf } from './project-names.js';
@@ -49,6 +49,10 @@ export class DnsmasqProcess {
   /** When this daemon last sent a SIGHUP, by `performance.now()`. Undefined before the first one. */
   private toldMs: number | undefined;
   private due: NodeJS.Timeout | undefined;
+  /** A reload that nothing waits for. */
+  private cleanup: NodeJS.Timeout | undefined;
+  /** The MAC and IP addresses of hosts files that are gone, and that dnsmasq has until its next reload. */
+  private readonly retired = new Set<string>();
   /** Of the last {@link converge}. */
   private served: (Pick<DnsmasqWanted, 'args' | 'settings'> & { readonly tenancy: Tenancy }) | undefined;
   private leases: LeaseWatch | undefined;
@@ -147,7 +151,18 @@ export class DnsmasqProcess {
       makeDirectory(this.paths.hosts);
       replaceFile(path, line);
     }
-    if (former !== undefined || this.writeNames()) this.reloadSoon();
+    if (former !== undefined || addressesIn(line).some((one) => this.retired.has(one)) || this.writeNames()) this.reloadSoon();
+  }
+
+  /** Removes a hosts file without a reload. One follows if a new file has one of its addresses. */
+  retireHost(fileName: string): void {
+    for (const address of addressesIn(this.hosts.get(fileName))) this.retired.add(address);
+    this.hosts.delete(fileName);
+    rmSync(`${this.paths.hosts}/${fileName}`, { force: true });
+  }
+
+  reloadWithin(ms: number): void {
+    this.cleanup ??= setTimeout(() => this.tellLate(), ms).unref();
   }
 
   /** Does a pending reload at once. */
@@ -170,9 +185,15 @@ export class DnsmasqProcess {
     }
   }
 
-  private tell(): void {
+  private dropReloads(): void {
     clearTimeout(this.due);
-    this.due = undefined;
+    clearTimeout(this.cleanup);
+    this.due = this.cleanup = undefined;
+    this.retired.clear();
+  }
+
+  private tell(): void {
+    this.dropReloads();
     this.toldMs = performance.now();
     this.writeNames();
     const running = this.find();
@@ -181,8 +202,7 @@ export class DnsmasqProcess {
 
   /** Stops dnsmasq and deletes the pid file. Leases and hosts files stay. Safe to repeat. */
   async stop(): Promise<void> {
-    clearTimeout(this.due);
-    this.due = undefined;
+    this.dropReloads();
     this.served = undefined;
     this.dropProjects();
     const running = this.find();
@@ -263,6 +283,11 @@ export class DnsmasqProcess {
     this.hosts = new Map(wanted);
     return replaceDirectory(this.paths.hosts, wanted);
   }
+}
+
+function addressesIn(line = ''): string[] {
+  const { hwaddr, ipv4, ipv6 } = parseHostLine(line);
+  return [hwaddr, ipv4, ipv6].filter((address) => address !== undefined);
 }
 
 const sameWords = (a: readonly string[], b: readonly string[]): boolean =>

@@ -8,6 +8,10 @@ import type { MeshPort } from '../config/mesh-spec.js';
 import { projectSearch } from '../config/project-search.js';
 import { addressesOf, type MeshPlan } from './mesh-plan.js';
 
+/** A reload takes about 0.04 ms for each port, in which DNS does not answer. These pauses keep that below a hundredth of the time. */
+const RELOAD_MS_PER_PORT = 5;
+const RELOAD_MS_MIN = 100;
+
 const fileOf = ({ hwaddr }: MeshPort): string => `${hwaddr.replaceAll(':', '-')}.nic`;
 
 /** The names are in up to 256 files, so that one more NIC rewrites few of them and a reload opens few. */
@@ -65,15 +69,18 @@ export class MeshDnsmasq {
     const staying = new Map(local.map((port) => [port.hwaddr, addressesOf(port)]));
     for (const port of former.filter(({ hwaddr }) => !staying.has(hwaddr))) {
       rmSync(`${this.options}/${fileOf(port)}`, { force: true });
-      dnsmasq.setHost(fileOf(port), undefined);
+      dnsmasq.retireHost(fileOf(port));
     }
     for (const port of local) {
       replaceChanged(`${this.options}/${fileOf(port)}`, this.optionsOf(port));
       dnsmasq.setHost(fileOf(port), this.reservationOf(port));
     }
-    // dnsmasq reads new lines by itself, but forgets old ones only in a reload, which reads all files.
-    const names = new Set(after.map((port) => this.namesOf(port)));
-    if (before.some((port) => !names.has(this.namesOf(port)))) dnsmasq.reloadSoon();
+    // dnsmasq reads new lines by itself. It forgets old DHCP lines, and before 2.88 old names, only in a reload, which reads all files.
+    const size = [...this.shards.values()].reduce((sum, shard) => sum + shard.size, 0);
+    if (before.length > 0) dnsmasq.reloadWithin(Math.max(RELOAD_MS_MIN, size * RELOAD_MS_PER_PORT));
+    // A renamed instance must not get its former host name.
+    const options = new Map(former.map((port) => [port.hwaddr, this.optionsOf(port)]));
+    if (local.some((port) => (options.get(port.hwaddr) ?? this.optionsOf(port)) !== this.optionsOf(port))) dnsmasq.reloadSoon();
     await this.endLeases(
       former.flatMap((port) => addressesOf(port).filter((address) => staying.get(port.hwaddr)?.includes(address) !== true)),
     );
