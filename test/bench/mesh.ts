@@ -55,5 +55,7 @@ try {
 }
 if (process.argv.length === 2) {
   const about = `Written by \`npm run bench:mesh\`. Two servers and a witness share one host, each in namespaces of its own. ${conditions()}`;
-  writeResult('mesh', `## Mesh networks\n\n${about}\n\n${lines.join('\n')}`);
+  const gaps =
+    'Plain VXLAN has no firewall, whose rules cause its lead on a LAN without a wire. A launch shares the CPU with the other member.';
+  writeResult('mesh', `## Mesh networks\n\n${about}\n\n${lines.join('\n')}\n\n${gaps}`);
 }
