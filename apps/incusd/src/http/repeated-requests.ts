@@ -7,6 +7,7 @@ import { type NodeRecord, ownerOfInstance } from '@incus/db/repositories/cluster
 import type { Store } from '@incus/db/store/store.js';
 import { moveOf, reportsMove } from '../member/instance-moved.js';
 import type { MemberRequest } from '../member/member-client.js';
+import { nodeOfOperation } from '../member/operation-id.js';
 import type { Peers } from '../member/peers.js';
 import type { ThisMember } from '../member/this-member.js';
 
@@ -50,10 +51,12 @@ export class RepeatedRequests {
   }
 
   private async repeatOperation(request: FastifyRequest, error: unknown, signal: AbortSignal): Promise<OperationRecord> {
-    const { node, call } = await this.repetitionOf(request, error);
+    const { node: asked, call } = await this.repetitionOf(request, error);
     signal.throwIfAborted();
     const { caller } = request;
-    const begun = await this.peers.ask<OperationRecord>(node, call, caller);
+    const begun = await this.peers.ask<OperationRecord>(asked, call, caller);
+    // That member may have passed a copy on, and does not pass on the questions of other members.
+    const node = this.peers.find(nodeOfOperation(begun.id) ?? asked.id) ?? asked;
     const path = `/1.0/operations/${begun.id}`;
     const ended = this.peers.ended(node, begun, caller);
     await Promise.race([ended, signal.aborted || once(signal, 'abort')]);
