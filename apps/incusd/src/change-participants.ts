@@ -7,6 +7,7 @@ import { InstanceDevices } from './instances/devices/instance-devices.js';
 import { EXPORTS } from './instances/exports/exports.participant.js';
 import { InstanceLogs } from './instances/logs/instance-logs.js';
 import { instanceLogs } from './instances/logs/logs.participant.js';
+import { MESH_PORTS } from './networks/mesh/mesh.participant.js';
 import { REPLICAS } from './replication/replicas.participant.js';
 import { DependentRemoval } from './storage/dependents/dependent-removal.js';
 import { DependentRestores } from './storage/dependents/dependent-restores.js';
@@ -22,6 +23,7 @@ export const changeParticipants = (nest: INestApplication): Participant[] => [
   dependentVolumes(nest.get(DependentRemoval), nest.get(DependentRestores)),
   instanceDevices(nest.get(InstanceDevices)),
   instanceLogs(nest.get(InstanceLogs)),
+  MESH_PORTS,
   REPLICAS,
   BACKUPS,
   GROUP_ROLES,
