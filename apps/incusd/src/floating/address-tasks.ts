@@ -4,8 +4,8 @@ import { clock } from '../clock.js';
 import { Log } from '../log.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { WarningsService } from '../warnings/warnings.service.js';
+import { WITHOUT_QUORUM_MS } from './lease-times.js';
 
-const WITHOUT_QUORUM_MS = 100;
 const RETRY_MS = 3_000;
 
 /** Runs at most one change of each floating address at a time, and keeps a warning while one fails. */

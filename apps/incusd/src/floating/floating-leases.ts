@@ -14,10 +14,9 @@ import { Loop } from '../loop.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { LanOf } from '../networks/listeners/lan.port.js';
 import { StoreOf } from '../store.port.js';
-import { KERNEL_DELAY_MS, LEASE_MS, RENEW_MS, RESTART_MS, START_MS } from './lease-times.js';
+import { KERNEL_DELAY_MS, LEASE_MS, RENEW_MS, RESTART_MS, START_MS, WITHOUT_QUORUM_MS } from './lease-times.js';
 
-const WITHOUT_QUORUM_MS = 100;
-/** Only for an address that somebody has deleted from its interface. */
+/** An unlimited hold is renewed only to put the address back if it was deleted from its interface. */
 const RENEW_UNLIMITED_MS = 20_000;
 
 interface Hold {

@@ -10,3 +10,5 @@ export const START_MS = 60_000;
 /** The kernel may end a hold this much too late while no helper process runs. */
 export const KERNEL_DELAY_MS = 2_000;
 export const PROBE_MS = 300;
+/** The pause before a member without a quorum tries again. */
+export const WITHOUT_QUORUM_MS = 100;

@@ -86,7 +86,7 @@ export class BackendReporter {
     return new Set(ports.flatMap((port) => (port?.instanceId && port.nodeId === this.thisMember.id ? [port.instanceId] : [])));
   }
 
-  /** Checks begin anew with the daemon, which must not take a backend out. */
+  /** A restart of the daemon restarts the health checks, so a `starting` backend keeps its stored status. */
   private statusOf(id: number, stored: BackendRecord['status'] | undefined): BackendRecord['status'] {
     if (this.runtime.handle(id) === undefined || this.runtime.isFrozen(id)) return 'offline';
     const health = this.health.of(id)?.status;

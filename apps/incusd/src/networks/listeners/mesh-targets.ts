@@ -31,7 +31,7 @@ export function listeningMeshes(view: View): (NetworkRecord & { readonly listenA
     .filter(({ listenAddresses }) => listenAddresses.length > 0);
 }
 
-/** Undefined for an address that a guest has given itself, or that nobody has. */
+/** Undefined if the address is not allocated to a NIC, even if a guest has configured it. */
 export const portAt = (view: View, network: number, address: string): MeshPortRecord | undefined =>
   findPortWith(view, network, address.includes(':') ? 'ipv6' : 'ipv4', canonicalValue(address));
 
