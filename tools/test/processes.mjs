@@ -1,14 +1,15 @@
 /** Starts the processes of a test run. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { join } from 'node:path';
 import { DIRECTORIES } from '../../jest.config.mjs';
 import { isAmong } from './files.mjs';
+import { readProgress } from './jest/progress.mjs';
 import { Leftovers } from './leftovers.mjs';
 import { root } from './place.mjs';
-import { failure, resultOfReport } from './results.mjs';
+import { failure } from './results.mjs';
 
 /** @import { Result } from './results.mjs' */
 
@@ -16,6 +17,8 @@ import { failure, resultOfReport } from './results.mjs';
 const OWN_NETWORK = ['unshare', '--net', '--mount', '--propagation=private', 'sh', 'tools/own-network.sh'];
 /** How long a process may take to exit after its tests. One that takes longer waits for something that a test left open. */
 const EXIT_MS = 60_000;
+/** Not SIGABRT, with which Node also ends a test that takes all memory. */
+const CRASHES = ['SIGSEGV', 'SIGBUS', 'SIGILL'];
 const JEST_NOISE = /^(Running \w+ projects?|Ran all test suites|Test results written to|Snapshots).*\n/gm;
 
 /** @type {Set<Leftovers>} */
@@ -90,16 +93,20 @@ export async function runJest({ files, env, ownNetwork }) {
     stdout: 'ignore',
     isStuck: () => existsSync(output) && Date.now() - statSync(output).mtimeMs > EXIT_MS,
   });
-  /** @type {import('@jest/test-result').FormattedTestResults['testResults']} */
-  const reports = existsSync(output) ? JSON.parse(readFileSync(output, 'utf8')).testResults : [];
+  const progress = readProgress(output);
   rmSync(directory, { recursive: true });
+  const unbegun = files.filter((file) => !progress.has(join(root, file)));
+  // The files behind one that has ended the process get a new one.
+  const later = unbegun.length > 0 && unbegun.length < files.length ? await runJest({ files: unbegun, env, ownNetwork }) : [];
   const results = files.map((file) => {
-    const report = reports.find(({ name }) => relative(root, name) === file);
-    return report === undefined ? failure(`jest ended without a report (${problem ?? 'exit status 0'})`) : resultOfReport(report);
+    const known = progress.get(join(root, file)) ?? later[unbegun.indexOf(file)];
+    return (
+      known ?? { ...failure(`jest ended without a report (${problem ?? 'exit status 0'})`), hasCrashed: CRASHES.includes(problem ?? '') }
+    );
   });
   const [first] = results;
   const shared = files.length > 1 ? ` (this file, or one of ${files.length - 1} others in its process)` : '';
-  if (first !== undefined) first.leftRunning = leftRunning.map((command) => `${command}${shared}`);
+  if (first !== undefined) first.leftRunning = [...(first.leftRunning ?? []), ...leftRunning.map((command) => `${command}${shared}`)];
   if (problem !== undefined && results.every(({ failed }) => failed.length === 0))
     first?.failed.push(`jest ended with ${problem}${shared}`);
   return results;

@@ -7,6 +7,7 @@
  * @property {string[]} failed
  * @property {string[]} skipped Each with its reason.
  * @property {string[]} [flaky] Failed at first, and passed when the file was repeated.
+ * @property {boolean} [hasCrashed] Node crashed while it ran the file.
  * @property {boolean} [wasRepeated]
  * @property {string[]} [leftRunning] Processes that had to be killed afterwards.
  * @property {number} [seconds]
@@ -21,20 +22,20 @@ export const failure = (why) => ({ passed: 0, failed: [why], skipped: [] });
 
 /**
  * A test that was skipped without a reason counts as failed. That also catches a forgotten `test.only`.
- * @param {import('@jest/test-result').FormattedTestResults['testResults'][number]} report Jest's report on one file.
+ * @param {import('@jest/test-result').TestResult} report Jest's report on one file.
  * @returns {Result}
  */
-export function resultOfReport({ assertionResults, status, startTime, endTime }) {
+export function resultOfFile({ testResults, failureMessage, testExecError, perfStats }) {
   /** @type {Result} */
-  const result = { passed: 0, failed: [], skipped: [], seconds: (endTime - startTime) / 1000 };
-  for (const test of assertionResults) {
+  const result = { passed: 0, failed: [], skipped: [], seconds: perfStats.runtime / 1000 };
+  for (const test of testResults) {
     const reasons = new Set([...test.fullName.matchAll(SKIP_MARKS)].map(([, reason]) => reason));
     if (test.status === 'passed') result.passed++;
     else if (test.status === 'failed') result.failed.push(test.fullName);
     else if (reasons.size === 0) result.failed.push(`${test.fullName}: skipped without a reason. Use testIf or describeIf`);
     else result.skipped.push(`${test.fullName.replace(SKIP_MARKS, '')} (${[...reasons].join('; ')})`);
   }
-  if (status === 'failed' && result.failed.length === 0) result.failed.push('the file failed outside its tests');
+  if ((testExecError ?? failureMessage) && result.failed.length === 0) result.failed.push('the file failed outside its tests');
   return result;
 }
 

@@ -74,7 +74,7 @@ export class TestRun {
     };
     const preparing = this.preparations.map((step) => ({ ...step, stage: step.name, isUrgent: true, run: () => this.#prepare(step) }));
     await runInLanes([...preparing, ...suites.filter(({ runsAlone }) => !runsAlone).flatMap(jobsOf)], this.#stageEnded);
-    await this.#repeatFailedHostTests();
+    await this.#repeatUnsteadyTests();
     for (const suite of suites.filter(({ runsAlone }) => runsAlone)) await runInLanes(jobsOf(suite), this.#stageEnded);
   }
 
@@ -85,13 +85,13 @@ export class TestRun {
   #toRepeat() {
     const failed = this.#tasks.filter((task) => {
       const result = this.results.get(nameOf(task));
-      return task.suite.usesHost && result !== undefined && result.failed.length > 0 && !result.wasRepeated;
+      return result !== undefined && (task.suite.usesHost || result.hasCrashed) && result.failed.length > 0 && !result.wasRepeated;
     });
     return failed.length <= MAX_REPEATED ? failed : [];
   }
 
   /** See docs/decisions/0016-unsteady-tests.md. */
-  async #repeatFailedHostTests() {
+  async #repeatUnsteadyTests() {
     for (const task of this.#toRepeat()) {
       console.log(`Once more, alone and with the same seed: ${nameOf(task)}`);
       const { failed = [] } = this.results.get(nameOf(task)) ?? {};

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { DIRECTORIES } from '../../jest.config.mjs';
+import { LANES } from './lanes.mjs';
 import { root } from './place.mjs';
 
 let project: string;
@@ -56,6 +57,18 @@ test('only a host test is repeated, with the printed seed, and it is named as fl
   expect(['unit', 'simulation', 'host'].map(seedsOf)).toEqual([[seed], [seed], [seed, seed]]);
   expect(stdout).toMatch(/Flaky.*\n {2}test\/conformance\/host.test.ts: fails once\nFailed:\n.*\n.*\n1 passed, 2 failed\n$/);
   expect(status).toBe(1);
+});
+
+test('a crash of Node names the file that was running, which is repeated once, and costs no other file its result', () => {
+  const crashes = (when: string): string => `test('crashes', () => void (${when} && process.kill(process.pid, 'SIGSEGV')));`;
+  const others = Array.from({ length: 2 * LANES }, (_, at) => `other${at}`);
+  addTest('libs/a', 'once', crashes('runs === 1'));
+  addTest('libs/a', 'always', crashes('true'));
+  for (const name of others) addTest('libs/a', name, `test('passes', () => {});`);
+  const { stdout } = run();
+  expect(stdout).toMatch(/^Flaky.*\n {2}libs\/a\/once.test.ts: .*SIGSEGV.*\nFailed:\n {2}libs\/a\/always.test.ts: .*SIGSEGV/m);
+  expect(stdout).toContain(`\n${others.length + 1} passed, 1 failed`);
+  expect(['once', 'always', ...others].map((name) => seedsOf(name).length)).toEqual([2, 2, ...others.map(() => 1)]);
 });
 
 test('skipped tests are printed with their reason, one without a reason fails, and a leftover process is killed', () => {

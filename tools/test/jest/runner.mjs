@@ -4,7 +4,9 @@
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { failure, resultOfFile } from '../results.mjs';
 import { runSeed } from '../seed.mjs';
+import { recordProgress } from './progress.mjs';
 
 /** @typedef {Pick<typeof import('./run-file.mjs'), 'runFile'>} FileRunner */
 
@@ -12,6 +14,11 @@ export default class Runner {
   /** @param {import('jest-runner').Config.GlobalConfig} globalConfig */
   constructor(globalConfig) {
     this.globalConfig = globalConfig;
+  }
+
+  /** @param {import('./progress.mjs').Progress} progress */
+  #record(progress) {
+    if (this.globalConfig.outputFile !== undefined) recordProgress(this.globalConfig.outputFile, progress);
   }
 
   /** @type {import('jest-runner').CallbackTestRunnerInterface['runTests']} */
@@ -24,9 +31,16 @@ export default class Runner {
       for (let test = waiting.shift(); test !== undefined && !watcher.isInterrupted(); test = waiting.shift()) {
         const current = test;
         await onStart(current);
+        this.#record({ path: current.path });
         await runner.runFile(current.path, this.globalConfig, current.context.config).then(
-          (result) => onResult(current, result),
-          (error) => onFailure(current, error),
+          (result) => {
+            this.#record({ path: current.path, result: resultOfFile(result) });
+            return onResult(current, result);
+          },
+          (error) => {
+            this.#record({ path: current.path, result: failure('the file failed outside its tests') });
+            return onFailure(current, error);
+          },
         );
       }
     };
