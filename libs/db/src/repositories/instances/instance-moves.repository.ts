@@ -4,7 +4,7 @@ import { admitInstance } from '../admission/admission.js';
 import { requireBackupsAllowed, requireSnapshotsAllowed, requireVolumeOptions } from '../admission/project-rules.js';
 import { findInstanceById, type InstanceContent, type InstanceRecord, layersOf } from './instances.repository.js';
 import { effectiveProject } from '../projects/projects.repository.js';
-import { findStorageVolume } from '../storage/storage-volume-rows.js';
+import { findStorageVolume, TYPES } from '../storage/storage-volume-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
 import { markDisksOfMoved } from '../storage/volume-users.js';
 
@@ -94,12 +94,17 @@ function idOf(tx: Tx, table: 'projects' | 'storage_pools', name: string, missing
   return row.id;
 }
 
-/** Whether an instance's volume belongs on this member and in this pool, as the rows have it. */
-export const isVolumeOf = (tx: Pick<Tx, 'get'>, nodeId: number, { pool, project, name }: VolumePlace): boolean =>
+/** Whether an instance's volume belongs on this member and in this pool, as the rows have it. A container and a VM of one name differ. */
+export const isVolumeOf = (
+  tx: Pick<Tx, 'get'>,
+  nodeId: number,
+  { pool, project, name, type }: VolumePlace & Pick<InstanceRecord, 'type'>,
+): boolean =>
   tx.get(
     `SELECT 1 FROM instances i JOIN projects p ON p.id = i.project_id
-     JOIN storage_volumes v ON v.project_id = p.id AND v.name = i.name AND v.type IN (0, 3) AND v.node_id = i.node_id
+     JOIN storage_volumes v ON v.project_id = p.id AND v.name = i.name AND v.type = ? AND v.node_id = i.node_id
      JOIN storage_pools s ON s.id = v.storage_pool_id WHERE p.name = ? AND i.name = ? AND i.node_id = ? AND s.name = ?`,
+    TYPES.indexOf(type),
     project,
     name,
     nodeId,

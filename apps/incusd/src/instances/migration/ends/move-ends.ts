@@ -122,6 +122,8 @@ export class MoveEnds {
     const driver = this.runtime.allDrivers.find(({ type }) => type === volume.type);
     if (driver === undefined || !canMoveLive(driver)) return;
     const instance = await this.store.read((view) => findInstance(view, volume.project, volume.name));
+    // A container has taken the name.
+    if (instance !== undefined && instance.type !== volume.type) return;
     const id = instance?.id ?? 0;
     const attached = instance === undefined ? [] : attachedVolumes(instance);
     if (instance === undefined || !isHere) {

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
@@ -6,6 +6,7 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { MoveEnds, moveEnd } from '../ends/move-ends.js';
 
 let slice: DaemonSlice;
 beforeEach(async () => {
@@ -100,6 +101,15 @@ describe('a move', () => {
     expect((await show('c1')).devices).toEqual({});
     expect(slice.local.journal.list()).toEqual([]);
     await done(move({ pool: 'two' }));
+  });
+
+  test('of a VM whose new name a container has taken leaves the container, and nothing of the VM', async () => {
+    const [ends, arrived] = [slice.get(MoveEnds), join(slice.dir, 'storage-pools/one/virtual-machines/c1')];
+    const end = moveEnd('arrival', { pool: 'one', project: 'default', name: 'c1', type: 'virtual-machine' }, 'token');
+    await ends.begin(end);
+    mkdirSync(arrived);
+    expect(await ends.conclude(end)).toBe(false);
+    expect([existsSync(arrived), existsSync(join(path('one', 'c1'), 'rootfs/told'))]).toEqual([false, true]);
   });
 });
 
