@@ -15,7 +15,7 @@ import {
   text,
   texts,
 } from '../values/go-json.schema.js';
-import { APPLY_KINDS, type ApplyObject, type ApplyPost } from './apply.js';
+import { APPLY_CONDITIONS, APPLY_KINDS, type ApplyObject, type ApplyPost } from './apply.js';
 
 const rules = list(onlyFields(Object.keys(ruleFields), struct<NetworkAclRule>(ruleFields)));
 
@@ -44,7 +44,16 @@ const objectFields = {
   image: text,
   source: structOrNull(instanceSourceFields),
   state: text,
+  pull: z
+    .enum(['', 'always', 'never'])
+    .nullish()
+    .transform((value) => value ?? ''),
   depends_on: texts,
+  waits_for: z
+    .record(z.string(), z.enum(APPLY_CONDITIONS))
+    .nullish()
+    .transform((value) => value ?? {}),
+  restarts_with: texts,
   restart: flag,
   exclusive: flag,
 } satisfies Shape<ApplyObject>;

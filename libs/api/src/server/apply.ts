@@ -27,6 +27,9 @@ export interface ApplyName {
   readonly location: string;
 }
 
+export const APPLY_CONDITIONS = ['started', 'healthy', 'completed'] as const;
+export type ApplyCondition = (typeof APPLY_CONDITIONS)[number];
+
 /** An object as it should be. Null leaves a field as it is, or to its default. */
 export interface ApplyObject extends ApplyName {
   readonly description: string | null;
@@ -46,10 +49,16 @@ export interface ApplyObject extends ApplyName {
   /** The image as the file names it, and where the server gets it. */
   readonly image: string;
   readonly source: InstanceSource | null;
-  /** `running`, `stopped` or empty. */
+  /** `always` asks the registry for a newer image of that name, `never` only takes one that the server has. */
+  readonly pull: '' | 'always' | 'never';
+  /** `running`, `stopped`, empty, or `once`: it starts when it is created or changed, and its command ends by itself. */
   readonly state: string;
   /** Instances of the same project that run, and are healthy, before this one starts. */
   readonly depends_on: readonly string[];
+  /** What to wait for instead, by the name of such an instance. */
+  readonly waits_for: Readonly<Record<string, ApplyCondition>>;
+  /** Those of `depends_on` whose restart by a change restarts this one too. */
+  readonly restarts_with: readonly string[];
   /** A change that needs a restart restarts the instance. */
   readonly restart: boolean;
   /** An object of this name that the set did not create is an error. */
@@ -72,7 +81,7 @@ export const APPLY_FIELDS: Readonly<Record<ApplyKind, readonly ApplyField[]>> = 
   instance: [
     ...COMMON,
     ...(['project', 'devices', 'profiles', 'type', 'architecture', 'ephemeral', 'location'] as const),
-    ...(['image', 'source', 'state', 'depends_on', 'restart'] as const),
+    ...(['image', 'source', 'pull', 'state', 'depends_on', 'waits_for', 'restarts_with', 'restart'] as const),
   ],
 };
 
@@ -81,6 +90,7 @@ export const bareObject = (kind: ApplyKind, name: string): ApplyObject => ({
   ...{ kind, name, project: '', pool: '', location: '', description: null, config: {}, devices: {}, profiles: null },
   ...{ type: '', driver: '', content_type: '', architecture: '', ephemeral: false, ingress: [], egress: [], addresses: [] },
   ...{ member_config: {}, image: '', source: null, state: '', depends_on: [], restart: false, exclusive: false },
+  ...{ pull: '', waits_for: {}, restarts_with: [] },
 });
 
 export interface ApplyPost {

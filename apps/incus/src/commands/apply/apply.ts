@@ -65,9 +65,13 @@ incus apply --export --project shop > shop.yaml
   },
 });
 
-/** Leaves out what the server assumes anyway. */
+const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object' && Object.keys(value).length === 0);
+
+/** Leaves out what the server assumes anyway, and what an older one does not know. */
 const compact = (object: ApplyObject): Partial<ApplyObject> =>
-  Object.fromEntries(Object.entries(object).filter(([field, value]) => value || (field === 'description' && value === '')));
+  Object.fromEntries(
+    Object.entries(object).filter(([field, value]) => (['description', 'profiles'].includes(field) ? value !== null : !isEmpty(value))),
+  );
 
 function report(plan: ApplyPlan): void {
   for (const note of plan.notes) printErrorLine(`Note: ${applyTitle(note)}: ${note.message}`);

@@ -35,7 +35,10 @@ function rules(value: YamlValue): NetworkAclRule[] {
   });
 }
 
-const READERS: { readonly [F in Exclude<ApplyField, 'source'>]: (value: YamlValue) => ApplyObject[F] } = {
+/** The others come from the client's remotes, or from Compose files. */
+type DocumentField = Exclude<ApplyField, 'source' | 'pull' | 'waits_for' | 'restarts_with'>;
+
+const READERS: { readonly [F in DocumentField]: (value: YamlValue) => ApplyObject[F] } = {
   ...{ project: text, pool: text, description: text, type: text, driver: text, content_type: text, architecture: text, image: text },
   ...{ state: text, ephemeral: flag, restart: flag, exclusive: flag, addresses: texts, depends_on: texts, ingress: rules, egress: rules },
   // A server that is not clustered shows `none`.
@@ -55,7 +58,7 @@ export function describedBy(origin: YamlValue): Described {
       `${kind === '' ? 'the document has no kind' : `unknown kind ${quoted(kind)}`}. Use one of ${APPLY_KINDS.join(', ')}`,
     );
   if (name === '') origin.fail(`the ${kind} has no name`);
-  const fields = APPLY_FIELDS[kind].filter((field) => field !== 'source');
+  const fields = APPLY_FIELDS[kind].filter((field): field is DocumentField => field in READERS);
   const given = [...origin.entries(fields)].flatMap(([key, value]) => {
     const field = fields.find((one) => one === key);
     if (field !== undefined) return [[field, READERS[field](value)] as const];
