@@ -18,8 +18,8 @@ export interface StackLayout {
 export function stackNetworkName(project: string, stack: string, network: string): string {
   // FNV-1a, which a browser can compute too.
   let hash = 0xcbf29ce484222325n;
-  for (const byte of new TextEncoder().encode(JSON.stringify([project, stack, network])))
-    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
+  for (const character of JSON.stringify([project, stack, network]))
+    hash = BigInt.asUintN(64, (hash ^ BigInt(character.codePointAt(0) ?? 0)) * 0x100000001b3n);
   const start = stack.toLowerCase().replace(/[^a-z0-9]/g, '');
   return `${/^[a-z]/.test(start) ? start.slice(0, 6) : 'stack'}-${hash.toString(36).padStart(8, '0').slice(-8)}`;
 }
