@@ -6,6 +6,7 @@ import { isCpuTopology } from '@incus/api/values/cpu-topology.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { FIRST_VM_HARDWARE, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { STOCK_VOLATILE_KEYS } from '@incus/api/instances/instance-config-keys.js';
+import { OCI_NETWORK_RULES } from '@incus/api/instances/oci-network.js';
 import { loggingTargets } from '@incus/api/server/logging-config.js';
 import type { CallName } from './internal-calls.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '@incus/api/values/backup-keys.js';
@@ -193,6 +194,9 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [deviceOption('disk', 'attached'), 19],
   [deviceOption('disk', 'wwn'), 19],
   [deviceOption('proxy', 'connect.nic'), 22],
+  [deviceOption('proxy', 'connect.source'), 24],
+  [deviceOption('nic', 'dns.aliases'), 24],
+  ...Object.keys(OCI_NETWORK_RULES).map((name) => [keysBelow(name), 24] as const),
   [newerDisks, 22],
   [cephfsDisks, 23],
   [deviceOption('disk', 'dependent'), 22],

@@ -2,6 +2,7 @@
 
 import { messageOf } from '@incus/base/fault.js';
 import { DISK_BURST_RULES, diskRatesError } from './disk-limits.js';
+import { dnsAliasesError } from './dns-aliases.js';
 import { BUCKET_RULES, QUEUE_RULES } from './nic-queues.js';
 import { octalMode } from '../values/file-mode.js';
 import { isFalse, listItems, parseInteger, quote } from '../values/go-text.js';
@@ -286,6 +287,7 @@ const NIC_OVERRIDES: Readonly<Partial<Record<NicKind, DeviceRules>>> = {
   'nic-bridged': {
     ...ADDRESSING,
     ...QUEUE_RULES,
+    'dns.aliases': safe(optional(dnsAliasesError)),
     vlan: guarded(
       VLAN,
       optional((value) => (value === 'none' ? undefined : isVlan(value))),
@@ -379,6 +381,7 @@ export const PROXY_RULES: DeviceRules = {
   mode: safe(optional(octalMode)),
   nat: safe(optional(isBool)),
   'connect.nic': safe(optional(isBool)),
+  'connect.source': safe(optional(oneOf('client'))),
   proxy_protocol: safe(optional(isBool)),
   'security.gid': safe(optional(unixId)),
   'security.uid': safe(optional(unixId)),

@@ -46,6 +46,7 @@ export const NIC_TEXTS: KeyTexts = {
   attached: ['Whether the NIC is attached. A detached NIC keeps its addresses.', '`true`'],
   connected: ['Link state of the NIC; `false` acts like an unplugged cable.', '`true`'],
   'boot.priority': ['Disks and NICs with higher numbers boot first.', '`0`'],
+  'dns.aliases': ['Further DNS names of the NIC on its mesh network, separated by commas. Several NICs can share one.'],
   gvrp: ['Registers the VLAN with the switch.', '`false`'],
   host_name: ['Host-side interface name.', 'chosen by the server'],
   hwaddr: ['MAC address.', 'chosen by the server'],
@@ -191,6 +192,10 @@ export const PROXY_TEXTS: KeyTexts = {
   'connect.nic': [
     "Connects to the container's first NIC instead of the address in `connect`, so that the service does not take clients for local ones.",
     '`false`',
+  ],
+  'connect.source': [
+    'With `client`, the service sees the addresses of clients outside the host. Needs `connect.nic`, and a mesh network or a static address.',
+    "the container's own address",
   ],
   proxy_protocol: ["Sends the client's address to the service in the PROXY protocol.", '`false`'],
   'security.gid': ['Group that the proxy runs as.', '`0`'],

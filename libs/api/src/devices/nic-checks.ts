@@ -13,7 +13,7 @@ export function checkNic(kind: NicKind, subject: Subject, context: DeviceContext
   const { name, device } = subject;
   switch (kind) {
     case 'nic-bridged':
-      return bridgedError(subject, context) ?? nicError(kind, subject, context) ?? gatewayError(device);
+      return bridgedError(subject, context) ?? nicError(kind, subject, context) ?? gatewayError(device) ?? aliasesError(subject, context);
     case 'nic-ipvlan':
       return nicError(kind, subject, context) ?? (isSame(device, context.stored?.[name]) ? undefined : ipvlanError(device));
     case 'nic-ovn':
@@ -88,6 +88,14 @@ function bridgedError(subject: Subject, context: DeviceContext): string | undefi
   const twice = (device['vlan.tagged'] ?? '').split(',').find((id) => id.trim() !== '' && id.trim() === device.vlan);
   if (twice === undefined) return undefined;
   return `Invalid value for device option "vlan.tagged": Tagged VLAN ID ${quote(twice.trim())} cannot be the same as untagged VLAN ID`;
+}
+
+function aliasesError({ device, mayBeOutdated }: Subject, context: DeviceContext): string | undefined {
+  if (!device['dns.aliases'] || mayBeOutdated) return undefined;
+  const name = device.network || device.parent || '';
+  const network = context.findNetwork(name);
+  if (network?.type !== 'mesh') return `"dns.aliases" is not supported on ${quote(name)}. Unset it, or use a mesh network`;
+  return network.config['dns.mode'] === 'none' ? `"dns.aliases" needs DNS, but network ${quote(name)} has dns.mode=none` : undefined;
 }
 
 function refusedOptionError(device: Readonly<ConfigMap>, { name, type }: NetworkFacts): string | undefined {

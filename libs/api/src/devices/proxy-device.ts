@@ -78,6 +78,12 @@ export function proxyError(device: Readonly<ConfigMap>, instanceType: InstanceTy
   if (isTrue(device['connect.nic']) && (isNat || connect.protocol === 'unix' || !['', 'host'].includes(device.bind ?? ''))) {
     return 'connect.nic needs a host-bound proxy to a tcp or udp port, without NAT';
   }
+  if (
+    device['connect.source'] &&
+    (!isTrue(device['connect.nic']) || listen.protocol !== connect.protocol || isTrue(device.proxy_protocol))
+  ) {
+    return 'connect.source needs connect.nic=true and the same protocol on both sides, without proxy_protocol';
+  }
   if (isNat) return natError(device.bind ?? '', listen, connect);
   // Incus 6.0 accepts these, and fails when the instance starts.
   if (listen.protocol === 'udp' && connect.protocol !== 'udp') return 'Proxying from udp to non-udp protocol is not supported';
@@ -104,8 +110,8 @@ function portsOf(devices: Readonly<DevicesMap>): { readonly all: number; readonl
     const [listen, connect] = [parseProxySide(device.listen ?? ''), parseProxySide(device.connect ?? '')];
     if (typeof listen === 'string' || typeof connect === 'string') continue;
     counts.all += portCount(listen.ports);
-    if (isTrue(device.nat) && portCount(connect.ports) > 1 && !isSamePorts(listen.ports, connect.ports))
-      counts.single += portCount(listen.ports);
+    const usesNat = isTrue(device.nat) || Boolean(device['connect.source']);
+    if (usesNat && portCount(connect.ports) > 1 && !isSamePorts(listen.ports, connect.ports)) counts.single += portCount(listen.ports);
   }
   return counts;
 }

@@ -32,6 +32,7 @@ import { credentialError, isSystemdCredentialKey } from './systemd-credentials.j
 import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '../values/backup-keys.js';
 import { OCI_RULES } from './oci-config.js';
+import { OCI_NETWORK_RULES } from './oci-network.js';
 import { byOwnRule, freeForm, guarded, type KeyRule, type KeyRules, ruleIn, safe, secret } from '../values/key-rules.js';
 import {
   INTERCEPTION,
@@ -246,6 +247,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'nvidia.driver.capabilities': container(guarded(NVIDIA, oneLine)),
   'nvidia.require.cuda': container(guarded(NVIDIA, oneLine)),
   'nvidia.require.driver': container(guarded(NVIDIA, oneLine)),
+  ...Object.fromEntries(Object.entries(OCI_NETWORK_RULES).map(([key, check]) => [key, container(check)])),
   ...Object.fromEntries(Object.entries(OCI_RULES).map(([key, check]) => [key, container(check)])),
   'raw.lxc': container(guarded(LOW_LEVEL_CONTAINER, rawLxc, 'free-form')),
   'raw.seccomp': container(guarded(LOW_LEVEL_CONTAINER, anything, 'free-form')),
