@@ -7,6 +7,8 @@ import { quote } from '@incus/api/values/go-text.js';
 import { FIRST_VM_HARDWARE, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { STOCK_VOLATILE_KEYS } from '@incus/api/instances/instance-config-keys.js';
 import { OCI_NETWORK_RULES } from '@incus/api/instances/oci-network.js';
+import { OCI_PROCESS_RULES } from '@incus/api/instances/oci-process.js';
+import { EXIT_STATUS_KEY, RESTART_POLICY_KEY } from '@incus/api/instances/restart-policy.js';
 import { loggingTargets } from '@incus/api/server/logging-config.js';
 import type { CallName } from './internal-calls.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '@incus/api/values/backup-keys.js';
@@ -52,6 +54,9 @@ const newerDisks: Uses = ({ devices }) =>
     const isVolume = disk['type'] === 'disk' && Boolean(disk['pool']) && Boolean(disk['source']);
     return Object.keys(disk).flatMap((option) => (isVolume && option.startsWith('initial.') ? [`${option} of disk ${quote(name)}`] : []));
   });
+
+const automaticShift: Uses = ({ devices }) =>
+  Object.entries(devices).flatMap(([name, disk]) => (disk['shift'] === 'auto' ? [`shift of disk ${quote(name)} to auto`] : []));
 
 const cephfsDisks: Uses = ({ devices }) =>
   Object.entries(devices).flatMap(([name, disk]) => (isCephfsDisk(disk) ? [`a CephFS source for disk ${quote(name)}`] : []));
@@ -199,6 +204,9 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   ...Object.keys(OCI_NETWORK_RULES).map((name) => [keysBelow(name), 24] as const),
   [newerDisks, 22],
   [cephfsDisks, 23],
+  [automaticShift, 24],
+  [deviceOption('disk', 'source.create'), 24],
+  ...[...Object.keys(OCI_PROCESS_RULES), RESTART_POLICY_KEY, EXIT_STATUS_KEY].map((name) => [key(name), 24] as const),
   [deviceOption('disk', 'dependent'), 22],
   [key('btrfs.create_options'), 22],
   ...['block.create_options', 'btrfs.compression'].flatMap((name) => [
@@ -260,6 +268,8 @@ export const NEWER_FEATURES = {
   bridgeWithoutGateway: 24,
   // Their tables. Release 0.2.0 reads the type as a bridge.
   meshNetworks: 24,
+  // Release 0.2.0 refuses every change of an instance that has `volatile.last_state.exit_status`.
+  exitStatus: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

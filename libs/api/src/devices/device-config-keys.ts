@@ -89,10 +89,12 @@ export const DISK_RULES: DeviceRules = {
   readonly: safe(optional(isBool)),
   recursive: safe(optional(isBool)),
   required: safe(optional(isBool)),
-  shift: safe(optional(isBool)),
+  shift: safe(optional((value) => (value === 'auto' ? undefined : isBool(value)))),
   size: safe(optional(isSize)),
   'size.state': safe(optional(isSize)),
   source: guarded(byOwnRule('restricted.devices.disk', 'restricted.devices.disk.paths'), oneLine),
+  // The start creates nothing outside the paths that `source` may have.
+  'source.create': safe(optional(isBool)),
   wwn: safe(optional(isWwn)),
 };
 

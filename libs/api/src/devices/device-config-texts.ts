@@ -32,7 +32,11 @@ export const DISK_TEXTS: KeyTexts = {
   readonly: ['Makes the disk read-only.', '`false`'],
   recursive: ['Also shows file systems that are mounted below the source.', '`false`'],
   required: ['The instance does not start while the source is missing.', '`true`'],
-  shift: ['Uses an idmapped mount, so that host files have the UIDs and GIDs of the container.', '`false`'],
+  shift: [
+    'Uses an idmapped mount, so that host files have the UIDs and GIDs of the container. `auto`: only where that is possible.',
+    '`false`',
+  ],
+  'source.create': ['Creates `source` as a directory of the host if it is missing. For containers.', '`false`'],
   size: ['Size of the root disk, or of a tmpfs disk.', 'no limit; half of the memory for tmpfs'],
   'initial.*': [
     'Key for the new volume of the root disk. For a tmpfs disk, and for a missing directory in a volume: `initial.uid`, `initial.gid` and `initial.mode`.',

@@ -12,6 +12,7 @@ import { type KeyRules, safe } from '../values/key-rules.js';
 export const checkDisk: DeviceCheck = (subject, context) =>
   optionError(subject, context) ??
   diskError(subject, context) ??
+  hostPathError(subject.device, context) ??
   attachmentError(subject.device, context) ??
   burstError(subject.device, context) ??
   tmpfsError(subject.device, context) ??
@@ -37,10 +38,13 @@ function diskError({ name, device, diskPaths }: Subject, context: DeviceContext)
   if (isRoot && !device.pool) return 'Root disk entry must have a "pool" property set';
   if (device.size && !isRoot && !isTmpfsDisk(device)) return 'Only the root disk may have a size quota';
   if (device['size.state'] && !isRoot) return 'Only the root disk may have a migration size quota';
-  if (device.recursive && (isRoot || context.isDirectory?.(source) === false)) {
+  // The client of such a disk need not know what the host has at the path.
+  const takesAnyPath = device.shift === 'auto' || isTrue(device['source.create']);
+  if (device.recursive && (isRoot || (!takesAnyPath && context.isDirectory?.(source) === false))) {
     return 'The recursive option is only supported for additional bind-mounted paths';
   }
-  if (isTrue(device.recursive) && isTrue(device.readonly)) {
+  // With shift=auto the driver prepares the mounts itself, and makes each one read-only.
+  if (isTrue(device.recursive) && isTrue(device.readonly) && device.shift !== 'auto') {
     return "Recursive read-only bind-mounts aren't currently supported by the kernel";
   }
   if (!isCeph && (device['ceph.cluster_name'] || device['ceph.user_name'])) {
@@ -54,6 +58,13 @@ function diskError({ name, device, diskPaths }: Subject, context: DeviceContext)
     return 'The "shift" property cannot be used with custom storage volumes (set "security.shifted=true" on the volume instead)';
   }
   return isAbsolute ? 'Storage volumes cannot be specified as absolute paths' : undefined;
+}
+
+function hostPathError(disk: Readonly<ConfigMap>, { instanceType }: DeviceContext): string | undefined {
+  const option = isTrue(disk['source.create']) ? 'source.create' : disk.shift === 'auto' ? 'shift=auto' : undefined;
+  if (option === undefined) return undefined;
+  if (instanceType === 'virtual-machine') return `${quote(option)} is only supported on containers`;
+  return disk.source?.startsWith('/') ? undefined : `${quote(option)} needs a path of the host as "source"`;
 }
 
 const NOT_FOR_TMPFS = ['limits.max', 'limits.read', 'limits.write', 'recursive', 'shift'];

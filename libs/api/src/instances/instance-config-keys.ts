@@ -33,6 +33,8 @@ import { LAST_PCIE_PORT, VM_HARDWARE, VM_HARDWARE_KEY } from './vm-hardware.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '../values/backup-keys.js';
 import { OCI_RULES } from './oci-config.js';
 import { OCI_NETWORK_RULES } from './oci-network.js';
+import { OCI_PROCESS_RULES } from './oci-process.js';
+import { EXIT_STATUS_KEY, RESTART_POLICY_KEY, restartPolicyError } from './restart-policy.js';
 import { byOwnRule, freeForm, guarded, type KeyRule, type KeyRules, ruleIn, safe, secret } from '../values/key-rules.js';
 import {
   INTERCEPTION,
@@ -169,6 +171,7 @@ export const STOCK_VOLATILE_KEYS = [
 export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> = {
   // Any type.
   'boot.autorestart': any(safe(optional(isBool))),
+  [RESTART_POLICY_KEY]: container(safe(optional(restartPolicyError)), { isLive: true }),
   'boot.autostart': any(safe(optional((value) => (value === LAST_STATE ? undefined : isBool(value))))),
   'boot.autostart.delay': any(safe(optional(isInt64))),
   'boot.autostart.priority': any(safe(optional(isInt64))),
@@ -249,6 +252,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'nvidia.require.driver': container(guarded(NVIDIA, oneLine)),
   ...Object.fromEntries(Object.entries(OCI_NETWORK_RULES).map(([key, check]) => [key, container(check)])),
   ...Object.fromEntries(Object.entries(OCI_RULES).map(([key, check]) => [key, container(check)])),
+  ...Object.fromEntries(Object.entries(OCI_PROCESS_RULES).map(([key, check]) => [key, container(check)])),
   'raw.lxc': container(guarded(LOW_LEVEL_CONTAINER, rawLxc, 'free-form')),
   'raw.seccomp': container(guarded(LOW_LEVEL_CONTAINER, anything, 'free-form')),
   'security.bpffs.delegate_attachs': container(guarded(LOW_LEVEL_CONTAINER, optional(listOf(isBpfName)))),
@@ -280,6 +284,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'security.syscalls.intercept.setxattr': container(guarded(INTERCEPTION, optional(isBool))),
   'security.syscalls.intercept.sysinfo': container(guarded(INTERCEPTION, optional(isBool))),
   'security.syscalls.whitelist': container(guarded(lowLevelUnless(), anything)),
+  [EXIT_STATUS_KEY]: container(safe(optional(inRange(0, 255)))),
   'volatile.last_state.idmap': container(guarded(VOLATILE, anything)),
   'volatile.idmap.base': container(guarded(VOLATILE, anything)),
   'volatile.idmap.current': container(guarded(VOLATILE, anything)),
