@@ -80,10 +80,11 @@ test.each(['default', 'shop'])('the export of project %s applies without a chang
   expect(run(exported, 'apply', '-f', '-', '--dry-run')).toMatchObject({ status: 0, stderr: '' });
 });
 
-test('changes by hand are shown and taken back, on any member, and the plan says what needs a restart', () => {
+test('keys that were set by hand stay, but --exact shows them and takes them back, on any member, and the plan says what needs a restart', () => {
   ok('config', 'set', '--project', 'shop', 'web', 'user.password=secret', 'security.idmap.isolated=true');
+  expect(apply(SHOP)).toMatchObject({ status: 0, stdout: 'No changes, 10 unchanged\n' });
   ok('stop', '--project', 'shop', 'db');
-  const { stdout } = apply(SHOP);
+  const { stdout } = apply(SHOP, '--exact');
   expect(stdout).toContain('~ instance db in project shop\n    ~ state: stopped -> running\n');
   expect(stdout).toContain(
     '(needs a restart for security.idmap.isolated)\n    - config.security.idmap.isolated: true\n    - config.user.password: (hidden)\n',

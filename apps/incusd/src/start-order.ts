@@ -50,7 +50,7 @@ import { InstanceAutostart } from './instances/startup/instance-autostart.js';
 import { InterruptedUpdates } from './instances/startup/interrupted-updates.js';
 import { InstanceRecovery } from './instances/startup/instance-recovery.js';
 import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-kind.js';
-import { within } from './deadline.js';
+import { until, within } from './deadline.js';
 import { Lifecycle, LifecycleOf, type StopRequest } from './lifecycle.js';
 import { Log } from './log.js';
 import { IdleHeap } from './idle-heap.js';
@@ -120,6 +120,7 @@ import { FloatingReconciler } from './floating/floating.reconciler.js';
 import { BackendReporter } from './instances/health-checks/backend-reporter.js';
 import { BgpPrefixes } from './networks/bgp/bgp-prefixes.js';
 import { MeshTargetsReconciler } from './networks/load-balancers/mesh-targets.reconciler.js';
+import { StackActions } from './apply/stacks/stack-actions.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -336,10 +337,17 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       start: () =>
         void lifecycle.autostarts(autostart.startAll(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),
     },
+    { start: () => void recoverStacks(nest, lifecycle).catch(logFailure('could not recover the interrupted updates of stacks')) },
     nest.get(OwnReboot),
     { stop: ({ host }) => (host ? shutdown.announce() : undefined) },
     { stop: ({ host }) => (host ? floating.leave() : undefined) },
   ];
+}
+
+/** The rollback sends requests to this daemon, and must not race the instances that start with it. */
+async function recoverStacks(nest: INestApplication, lifecycle: Lifecycle): Promise<void> {
+  await until(() => lifecycle.phase !== 'starting' && !lifecycle.instancesAreStarting, Infinity, 100);
+  if (lifecycle.phase === 'ready') await nest.get(StackActions).recoverAll();
 }
 
 function registerUpgrades(nest: INestApplication): void {

@@ -154,8 +154,14 @@ function planMove(instance: MovableInstance, { mode, reason, mayRestart }: Wante
   const shouldRun = instance.isRunning || instance.startsByItself || (isResumed && instance.ranBefore);
   const start: EvacuationStep[] = shouldRun ? [{ kind: 'start' }] : [];
   const why = refusal === undefined ? reason : restartReason(to, refusal);
-  return { instance, steps: [...stopOf(instance, mode), { kind: 'move', to }, ...start], reason: why };
+  return { instance, steps: [...stopOf(instance, mode), stoppedMove(instance, mode, to), ...start], reason: why };
 }
+
+/** Only a move with a refresh takes the instance's local volumes along. */
+const stoppedMove = (instance: MovableInstance, mode: EvacuationMode, to: string): EvacuationStep =>
+  mode === 'refresh-migrate' && instance.bound !== undefined && instance.isOnSharedStorage !== true && instance.isStartProtected !== true
+    ? { kind: 'move', to, isRefresh: true }
+    : { kind: 'move', to };
 
 /** Takes the starts out of the plan of a protected instance. */
 export function withStartProtection(plan: InstancePlan): InstancePlan {
@@ -211,7 +217,7 @@ export function planRestore({ member, here, away, layout: given = new Layout() }
     const stop: EvacuationStep[] = instance.isRunning ? [{ kind: 'stop', graceMs: instance.graceMs }] : [];
     const start: EvacuationStep[] = instance.ranBefore ? [{ kind: 'start' }] : [];
     const reason = refusal === undefined ? 'came from here' : restartReason(member, refusal);
-    return { instance, steps: [...stop, { kind: 'move', to: member }, ...start], reason };
+    return { instance, steps: [...stop, stoppedMove(instance, instance.policy, member), ...start], reason };
   });
   return [...started, ...fetched].map(withStartProtection);
 }

@@ -11,6 +11,7 @@ export const EXEMPTIONS: readonly Exemption[] = [
     commands: /^incus /,
     reason: 'Needs Docker Hub. test/system/application-containers.test.ts runs such commands with a registry of its own',
   },
+  { page: 'docs/instances/stacks.md', commands: /^incus /, reason: 'Needs a registry. test/release/stacks.test.ts runs such commands' },
   {
     page: 'docs/protection/high-availability.md',
     commands: /apt-get install/,

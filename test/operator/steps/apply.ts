@@ -37,7 +37,7 @@ function prunable(world: World, instance: Place, volume: Place): { instances: In
 export const APPLY_STEPS: Record<string, StepKind> = {
   apply: {
     weight: 3,
-    route: 'POST /1.0/x-plans/apply',
+    route: 'POST /1.0/x-apply',
     choose(choice) {
       const wanted = choice.instancePlace();
       const { project, name, pool, member, type } = choice.world.instances[instanceKey(wanted)] ?? newInstance(wanted, 'container');
@@ -47,7 +47,7 @@ export const APPLY_STEPS: Record<string, StepKind> = {
       ];
       const [note, status, prune] = [choice.name('n', 1000), choice.of(['Running', 'Stopped']), choice.flag('--prune --yes')];
       return {
-        command: `apply -f - --set site ${prune} ${inProject(place)}`,
+        command: `apply -f - --set site --exact ${prune} ${inProject(place)}`,
         input: documents({ ...place, type }, volume, note, status.toLowerCase()),
         isAlone: true,
         isRepeated: true,

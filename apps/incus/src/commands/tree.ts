@@ -122,6 +122,7 @@ export const COMMANDS: readonly LazyCommand[] = [
     load: async () => (await import('./instance/state-change.js')).resume,
   },
   { name: 'snapshot', short: 'Manage instance snapshots', load: async () => (await import('./snapshot.js')).snapshot },
+  { name: 'stack', short: 'Manage the stacks of Compose files', load: async () => (await import('./stack/stack.js')).stack },
   { name: 'start', short: 'Start instances', load: async () => (await import('./instance/state-change.js')).start },
   { name: 'stop', short: 'Stop instances', load: async () => (await import('./instance/state-change.js')).stop },
   { name: 'storage', short: 'Manage storage pools and volumes', load: async () => (await import('./storage/storage.js')).storage },

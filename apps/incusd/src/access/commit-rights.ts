@@ -36,7 +36,7 @@ class AdmittedRequest {
     private readonly caller: Caller,
     private readonly asked: Asked,
     private readonly trust: TrustStore,
-    private readonly limits: { readonly before: Limits; readonly now: () => Limits | undefined },
+    readonly limits: { readonly before: Limits; readonly now: () => Limits | undefined },
   ) {}
 
   require(view: View, write: Write | undefined): void {
@@ -81,12 +81,20 @@ const isCreation = (need: Need | undefined): need is Need => need?.type === 'pro
 
 const admitted = new WeakMap<EventLifecycleRequestor, AdmittedRequest>();
 
-/** Call it for each request that `authorize` has let pass. */
-export function checkAgainAtCommit(caller: Caller, asked: Asked, request: IncomingMessage, trust: TrustStore): void {
+/** For work that goes on after its request. @throws Fault `forbidden` if the caller's access was revoked */
+export function presentIdentity({ identity, requestor }: Caller): Caller['identity'] {
+  const limits = admitted.get(requestor)?.limits;
+  const now = limits === undefined ? {} : limits.now();
+  if (now === undefined) throw new Fault('forbidden', 'Your access was revoked during the request');
+  return { ...identity, ...now } as Caller['identity'];
+}
+
+/** Call it for each request that `authorize` has let pass. @param behind The caller for whom the daemon has sent it. */
+export function checkAgainAtCommit(caller: Caller, asked: Asked, request: IncomingMessage, trust: TrustStore, behind?: Caller): void {
   const { method, path } = asked;
   // Joining or leaving a cluster replaces the database, and the caller's certificate with it.
   if (method === 'GET' || !path.startsWith('/1.0') || path === '/1.0/cluster') return;
-  const now = trust.limitsOf(caller, request);
+  const now = behind === undefined ? trust.limitsOf(caller, request) : admitted.get(behind.requestor)?.limits.now;
   if (now === undefined) return;
   // A forwarded request has the rights that its first member found, which may be gone by now.
   const before = caller.identity.kind === 'member' ? limitsOf(caller) : now();

@@ -72,6 +72,15 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-plans':
       // The plan judges each of its objects.
       return name === 'apply' ? undefined : EVERYTHING;
+    case 'x-apply':
+      // Each request of the run is judged.
+      return undefined;
+    case 'x-stack-layouts':
+      return { entitlement: 'can_view', type: 'project', name: '' };
+    case 'x-stacks':
+      return reads
+        ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true }
+        : { entitlement: 'can_view', type: 'project', name: '' };
     case 'x-replication':
       return { entitlement: reads ? 'can_view' : 'can_edit', type: 'instance', name, isList, isFiltered: isList };
     case 'x-usage':

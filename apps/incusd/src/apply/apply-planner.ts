@@ -3,7 +3,6 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, publicMessageOf } from '@incus/base/fault.js';
 import {
   APPLY_KEYS,
-  APPLY_KINDS,
   type ApplyChange,
   type ApplyDifference,
   type ApplyMessage,
@@ -14,9 +13,9 @@ import {
 } from '@incus/api/server/apply.js';
 import { hideUrlSecrets } from '@incus/base/url-secrets.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { markedObjects } from '@incus/db/repositories/projects/applied-objects.repository.js';
+import { findAppliedSet, type Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type Caller, DEFAULT_PROJECT } from '../access/caller.js';
+import type { Caller } from '../access/caller.js';
 import { secrecyOf } from '../key-secrecy.js';
 import { clientOf, WorkScheduler } from '../operations/work-scheduler.js';
 import { StoreOf } from '../store.port.js';
@@ -25,37 +24,53 @@ import { givenObjects } from './core/given-objects.js';
 import type { Found, Outcome } from './core/kind.js';
 import { collectionUrl, markOf, markPrefix, nameOf, objectUrl } from './core/object-names.js';
 import { type Order, orderOf } from './core/ordering.js';
-import { Scene } from './core/scene.js';
+import { type RunFacts, Scene } from './core/scene.js';
 import { marksOn, markStep, setOf } from './core/set-marks.js';
+import { isStack, objectsOfSets } from './core/set-objects.js';
+import { presumedWritten, withForeign } from './core/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
+import { ImageVolumes } from './stacks/image-volumes.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
 
-const METHODS = { edit: 'PUT', start: 'PUT', stop: 'PUT', wait: 'GET' } as const;
+const METHODS = { edit: 'PUT', start: 'PUT', stop: 'PUT', wait: 'GET', complete: 'GET' } as const;
 
 type Task = readonly [object: ApplyName, plan: () => Promise<ApplyChange | undefined>];
 
+interface Owner {
+  readonly prefix: string;
+  /** Undefined: the set owns all keys of its objects. */
+  readonly written: Readonly<Record<string, Written>> | undefined;
+}
+
 const deletesInstance = ({ kind, action }: ApplyChange): boolean => kind === 'instance' && action === 'delete';
 
-/** Works out what makes objects as they are described. It changes nothing: the client sends the requests (decision 51). */
+/** Works out what makes objects as they are described. It changes nothing (decision 51). */
 @Injectable()
 export class ApplyPlanner {
   constructor(
     @StoreOf private readonly store: Store,
     @KindsOf private readonly kinds: Kinds,
     @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
+    @Inject(ImageVolumes) private readonly imageVolumes: ImageVolumes,
   ) {}
 
   /** @throws Fault `invalid` for a malformed request. What is wrong with single objects is in the plan */
-  async plan(caller: Caller, post: ApplyPost): Promise<ApplyPlan> {
-    const order = orderOf(givenObjects(post, caller.project));
+  async plan(caller: Caller, post: ApplyPost, facts: RunFacts = {}): Promise<{ plan: ApplyPlan; objects: readonly ApplyObject[] }> {
+    const given = givenObjects(post, caller.project);
+    await this.store.read(() => undefined);
+    const order = orderOf(isStack(post.set) ? await this.imageVolumes.add(caller, given, facts.pulled) : given);
+    return { plan: await this.bestPlan(caller, post, order, facts), objects: order.objects };
+  }
+
+  private bestPlan(caller: Caller, post: ApplyPost, order: Order, facts: RunFacts): Promise<ApplyPlan> {
     return this.scheduler.run('plan', { owner: clientOf(caller), signal: caller.signal }, async () => {
-      if (!post.prepares) return await this.planOnce(caller, post, order, 'first');
-      const careful = await this.planOnce(caller, post, order, 'last');
+      if (!post.prepares) return await this.planOnce(caller, post, order, facts, 'first');
+      const careful = await this.planOnce(caller, post, order, facts, 'last');
       if (careful.errors.length === 0 || !careful.changes.some(deletesInstance)) return careful;
       // The successors of instances may need their addresses and their share of the limits.
-      const plan = await this.planOnce(caller, post, order, 'first');
+      const plan = await this.planOnce(caller, post, order, facts, 'first');
       if (!plan.changes.some(({ kind, action }) => kind === 'instance' && action === 'create')) return plan;
       const message = `It is deleted before the other changes, and is lost if they fail. Otherwise: ${careful.errors[0]?.message}`;
       return { ...plan, notes: [...plan.notes, ...plan.changes.filter(deletesInstance).map((one) => ({ ...nameOf(one), message }))] };
@@ -67,16 +82,18 @@ export class ApplyPlanner {
     caller: Caller,
     post: ApplyPost,
     { objects, circles, attachers }: Order,
+    facts: RunFacts,
     deleting: 'first' | 'last',
   ): Promise<ApplyPlan> {
-    const [scene, prefix] = [new Scene(this.store, caller, attachers), markPrefix(caller.project, post.set)];
+    const scene = new Scene(this.store, caller, attachers, { ...facts, isStack: isStack(post.set) });
+    const prefix = markPrefix(caller.project, post.set);
     try {
-      await this.store.read(() => undefined);
+      const written = post.merge ? (scene.read((view) => findAppliedSet(view, caller.project, post.set))?.written ?? {}) : undefined;
       const projects = new Set(['', caller.project, ...objects.map(({ project }) => project)]);
       const leftOver = (post.prune ? this.leftOver(scene, prefix, objects) : []).filter((one) => !this.leaveToOthers(scene, one, prefix));
       for (const one of leftOver) scene.pruned.set(markOf(prefix, one), one);
       const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
-      const others = objects.map((one): Task => [one, () => this.change(scene, one, prefix, circles.get(one))]);
+      const others = objects.map((one): Task => [one, () => this.change(scene, one, { prefix, written }, circles.get(one))]);
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
       const { changes, errors } = await carryOut(tasks, caller.signal);
@@ -91,7 +108,12 @@ export class ApplyPlanner {
     }
   }
 
-  private async change(scene: Scene, wanted: ApplyObject, prefix: string, circle: string | undefined): Promise<ApplyChange | undefined> {
+  private async change(
+    scene: Scene,
+    wanted: ApplyObject,
+    { prefix, written }: Owner,
+    circle: string | undefined,
+  ): Promise<ApplyChange | undefined> {
     if (circle !== undefined) throw invalid(circle);
     const [kind, url, mark] = [this.kinds[wanted.kind], objectUrl(wanted), markOf(prefix, wanted)];
     // A comparison would tell a viewer whether a guess is right.
@@ -103,10 +125,12 @@ export class ApplyPlanner {
       const config = { ...settingsOf(wanted.config), [APPLY_KEYS.set]: mark };
       return allowed(scene, 'create', wanted, await kind.create(scene, { ...wanted, config }));
     }
-    if (wanted.exclusive && found.config[APPLY_KEYS.set] !== mark)
+    const isOwn = found.config[APPLY_KEYS.set] === mark;
+    if (wanted.exclusive && !isOwn)
       throw invalid('It exists already, and this set did not create it. Rename one of them, or use a different project');
     claim(scene, wanted, found, mark);
-    const outcome = await found.update(wanted);
+    const own = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
+    const outcome = await found.update(own === undefined ? wanted : withForeign(wanted, found, own), wanted);
     return outcome && allowed(scene, 'update', wanted, outcome);
   }
 
@@ -114,15 +138,11 @@ export class ApplyPlanner {
   private leftOver(scene: Scene, prefix: string, objects: readonly ApplyObject[]): ApplyName[] {
     // Whatever its member: a volume of a described name is never pruned.
     const described = new Set(objects.map((one) => objectUrl(one)));
-    return APPLY_KINDS.toReversed()
-      .flatMap((kind) => scene.read((view) => markedObjects(view, kind, prefix)))
-      .flatMap(({ mark, ...stored }) => {
-        // A project may use the objects of the default one. The mark says through which project the object was created.
-        const through = new URLSearchParams(mark.split('?')[1]).get('project');
-        const object = { ...stored, project: stored.project === DEFAULT_PROJECT ? (through ?? stored.project) : stored.project };
-        const isDescribed = [object, stored].some((one) => described.has(objectUrl(one)));
-        return mark === markOf(prefix, object) && !isDescribed && scene.may('GET', object) ? [object] : [];
-      });
+    return scene
+      .read((view) => objectsOfSets(view, prefix))
+      .filter((object) => ![object, object.stored].some((one) => described.has(objectUrl(one))) && scene.may('GET', object))
+      .filter(({ kind }) => kind !== 'volume' || scene.facts.keepsVolumes !== true)
+      .map(nameOf);
   }
 
   /** Takes the mark of the set off an object that other sets describe. @returns False if there are none, so that it is pruned */

@@ -1,17 +1,34 @@
 import { Controller, Inject, Post } from '@nestjs/common';
-import type { ApplyPost } from '@incus/api/server/apply.js';
-import { ApplyPostSchema } from '@incus/api/server/apply.schema.js';
+import type { ApplyPost, ApplyRunPost } from '@incus/api/server/apply.js';
+import { ApplyPostSchema, ApplyRunPostSchema } from '@incus/api/server/apply.schema.js';
+import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
-import { type Reply, sync } from '../http/reply.js';
+import { accepted, type Reply, sync } from '../http/reply.js';
 import { CallerOf, Json } from '../http/request.js';
+import { StoreOf } from '../store.port.js';
 import { ApplyPlanner } from './apply-planner.js';
+import { isStack } from './core/set-objects.js';
+import { Applier } from './run/applier.js';
+import { updateScope } from './stacks/update-scope.js';
 
-@Controller('1.0/x-plans/apply')
+@Controller('1.0')
 export class ApplyController {
-  constructor(@Inject(ApplyPlanner) private readonly planner: ApplyPlanner) {}
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ApplyPlanner) private readonly planner: ApplyPlanner,
+    @Inject(Applier) private readonly applier: Applier,
+  ) {}
 
-  @Post()
+  @Post('x-plans/apply')
   async plan(@CallerOf caller: Caller, @Json(ApplyPostSchema) post: ApplyPost): Promise<Reply> {
-    return sync(await this.planner.plan(caller, post));
+    const { plan } = await this.planner.plan(caller, post);
+    // A client that does not merge sends the requests itself, and gets no rollback.
+    const scope = post.merge && isStack(post.set) ? this.store.readNow((view) => updateScope(view, caller, post.set, plan)) : undefined;
+    return sync({ ...plan, notes: [...plan.notes, ...(scope?.notes ?? [])] });
+  }
+
+  @Post('x-apply')
+  async apply(@CallerOf caller: Caller, @Json(ApplyRunPostSchema) post: ApplyRunPost): Promise<Reply> {
+    return accepted(await this.applier.begin(caller, post));
   }
 }

@@ -1,4 +1,5 @@
 import { Module } from '@nestjs/common';
+import { EvacuationModule } from '../evacuation/evacuation.module.js';
 import { ImagesModule } from '../images/images.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
@@ -10,10 +11,27 @@ import { InstanceImages } from './kinds/instance-images.js';
 import { InstanceStates } from './kinds/instance-states.js';
 import { kindProviders } from './kinds/kinds.js';
 import { NewInstances } from './kinds/new-instances.js';
+import { Applier } from './run/applier.js';
+import { SetLocks } from './run/set-locks.js';
+import { SetRuns } from './run/set-runs.js';
+import { ImageVolumes } from './stacks/image-volumes.js';
+import { StackActions } from './stacks/stack-actions.js';
+import { StackUpdates } from './stacks/stack-updates.js';
+import { StacksController } from './stacks/stacks.controller.js';
+import { StacksService } from './stacks/stacks.service.js';
+import { StackMoves } from './stacks/stack-moves.js';
 
 @Module({
-  imports: [ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
-  controllers: [ApplyController],
-  providers: [ApplyPlanner, InstanceImages, InstanceStates, NewInstances, ...kindProviders],
+  imports: [EvacuationModule, ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
+  controllers: [ApplyController, StacksController],
+  providers: [
+    ApplyPlanner,
+    InstanceImages,
+    InstanceStates,
+    NewInstances,
+    ...kindProviders,
+    ...[Applier, SetLocks, SetRuns],
+    ...[ImageVolumes, StackActions, StackMoves, StackUpdates, StacksService],
+  ],
 })
 export class ApplyModule {}

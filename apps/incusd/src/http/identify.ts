@@ -7,6 +7,8 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
 import { userOfPeer } from '@incus/drivers/host/sockets/peer-credentials.js';
 import { FORWARDED } from '../access/forwarded.js';
+import { presentIdentity } from '../access/commit-rights.js';
+import { callerBehind } from './own-requests.js';
 import { clientAddress } from './proxy-protocol.js';
 import { queryOf } from './request.js';
 import { type Caller, DEFAULT_PROJECT, type Identity } from '../access/caller.js';
@@ -29,7 +31,8 @@ const users = new WeakMap<Socket, string>();
  * @throws Fault `invalid`
  */
 export function identify(request: IncomingMessage, response: ServerResponse | undefined, trust: TrustStore): Caller {
-  const identity = identityOf(request, response, trust);
+  const behind = callerBehind(request);
+  const identity = behind === undefined ? identityOf(request, response, trust) : asClient(presentIdentity(behind));
   const query = queryOf({ url: request.url ?? '' });
   const allProjects = isTrue(query.get('all-projects'));
   const project = query.get('project') ?? '';
@@ -39,12 +42,18 @@ export function identify(request: IncomingMessage, response: ServerResponse | un
     project: project === '' ? DEFAULT_PROJECT : project,
     allProjects,
     signal: goneSignal(request.socket),
-    requestor: requestorOf(identity, request),
+    requestor: behind === undefined ? requestorOf(identity, request) : { ...behind.requestor },
     warn: (text: string) => addWarning(response, text),
   };
-  const scriptlet = trust.scriptlet.admit(caller, trust.routes.admit(caller, request, response), request, response);
+  const scriptlet =
+    behind === undefined
+      ? trust.scriptlet.admit(caller, trust.routes.admit(caller, request, response), request, response)
+      : behind.scriptlet;
   return scriptlet === undefined ? caller : { ...caller, scriptlet };
 }
+
+/** A witness has passed the first request on. Those of members are not forwarded, but the further ones may have to be. */
+const asClient = (identity: Identity): Identity => (identity.kind === 'member' ? { ...identity, kind: 'tls' } : identity);
 
 /** Percent-encoded, so that the text has no commas, line breaks or characters that a header cannot hold. */
 function addWarning(response: ServerResponse | undefined, text: string): void {

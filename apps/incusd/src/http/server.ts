@@ -24,6 +24,7 @@ import { answerFor, errorBody, FaultFilter, sendError } from './fault.filter.js'
 import type { FullDiskRequests } from './full-disk-requests.js';
 import { makeInert } from './inert-replies.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
+import { callerBehind } from './own-requests.js';
 import type { RepeatedRequests } from './repeated-requests.js';
 import { Reply } from './reply.js';
 import { acceptStale, isRemembered } from './stale-answers.js';
@@ -224,6 +225,6 @@ function admit(request: FastifyRequest, reply: FastifyReply, options: HttpOption
   const claimsTrust = (request.headers['x-incus-authenticated'] ?? '') !== '';
   const asked = { method: request.method, path, anonymous, claimsTrust };
   authorize(request.caller, asked, (project, feature) => options.trust.effectiveProject(project, feature));
-  checkAgainAtCommit(request.caller, asked, request.raw, options.trust);
+  checkAgainAtCommit(request.caller, asked, request.raw, options.trust, callerBehind(request.raw));
   if (request.routeOptions.config.linked !== true) refuseOtherSites(request.headers, request.caller, options.config);
 }

@@ -37,6 +37,8 @@ export interface ImageSource {
     signal: AbortSignal,
     options?: { readonly isNewest?: boolean },
   ): Promise<SourceImage>;
+  /** What {@link obtain} would take without asking the other server. */
+  cached(caller: Caller, source: InstanceSource, type: string): Promise<SourceImage | undefined>;
   /**
    * The architectures for which a different server has an image. Undefined: unknown before the download.
    * @param options With `mustExist`, a registry that refuses or does not answer is an error, unless the image is cached. @throws Fault

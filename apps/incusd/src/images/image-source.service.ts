@@ -75,6 +75,12 @@ export class ImageSourceService implements ImageSource {
     return this.sourceImage(image, originOf(wanted, image.fingerprint));
   }
 
+  async cached(caller: Caller, source: InstanceSource, type: string): Promise<SourceImage | undefined> {
+    const wanted = { place: placeOf(source), name: nameOf(source), type, public: false, autoUpdate: false, forInstance: true };
+    const found = wanted.place.protocol === 'oci' ? await this.downloads.cached(caller, wanted) : undefined;
+    return found && this.sourceImage(found.image, found.image.origin);
+  }
+
   async architectures(
     caller: Caller,
     source: InstanceSource,
@@ -88,8 +94,7 @@ export class ImageSourceService implements ImageSource {
     } catch (error) {
       // A launch takes a cached OCI image without asking the registry. Registries answer "denied" for a misspelt name.
       if (place.protocol !== 'oci' || !(error instanceof Fault) || error.kind !== 'unavailable') throw error;
-      const wanted = { place, name, type, public: false, autoUpdate: false, forInstance: true };
-      if (mustExist && !(await this.downloads.isCached(caller, wanted))) throw error;
+      if (mustExist && (await this.cached(caller, source, type)) === undefined) throw error;
       return undefined;
     }
   }

@@ -270,6 +270,8 @@ export const NEWER_FEATURES = {
   meshNetworks: 24,
   // Release 0.2.0 refuses every change of an instance that has `volatile.last_state.exit_status`.
   exitStatus: 24,
+  // The table `applied_sets`.
+  stacks: 24,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

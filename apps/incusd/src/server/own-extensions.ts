@@ -81,4 +81,6 @@ export const OWN: readonly string[] = [
   'x_backup_buckets',
   // The network type `mesh`.
   'x_mesh_networks',
+  // `/1.0/x-apply` carries out a plan; `/1.0/x-stacks`; the keys and options that Compose files need.
+  'x_stacks',
 ];

@@ -15,7 +15,7 @@ import {
   text,
   texts,
 } from '../values/go-json.schema.js';
-import { APPLY_CONDITIONS, APPLY_KINDS, type ApplyObject, type ApplyPost } from './apply.js';
+import { APPLY_CONDITIONS, APPLY_KINDS, type ApplyObject, type ApplyPost, type ApplyRunPost } from './apply.js';
 
 const rules = list(onlyFields(Object.keys(ruleFields), struct<NetworkAclRule>(ruleFields)));
 
@@ -58,9 +58,13 @@ const objectFields = {
   exclusive: flag,
 } satisfies Shape<ApplyObject>;
 
-export const ApplyPostSchema = struct<ApplyPost>({
+const postFields = {
   set: text,
   prune: flag,
-  prepares: flag,
+  merge: flag,
   objects: list(onlyFields(Object.keys(objectFields), struct<ApplyObject>(objectFields))),
-});
+};
+
+export const ApplyPostSchema = struct<ApplyPost>({ ...postFields, prepares: flag });
+
+export const ApplyRunPostSchema = struct<ApplyRunPost>({ ...postFields, discard: texts });

@@ -1,4 +1,4 @@
-/** `POST /1.0/x-plans/apply`: what has to be done so that objects are as files describe them. See `docs/instances/apply.md`. */
+/** `POST /1.0/x-apply` makes objects as files describe them, and `POST /1.0/x-plans/apply` says how. See `docs/instances/apply.md`. */
 import type { InstanceSource } from '../instances/instance.js';
 import type { NetworkAclRule } from '../networks/network-acl.js';
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
@@ -100,10 +100,24 @@ export interface ApplyPost {
   readonly prune: boolean;
   /** The client takes the plan's steps of `prepare`, so instances can be deleted after the other changes instead of before them. */
   readonly prepares?: boolean;
+  /** Keys and devices that the set has not written stay. Otherwise what an object lacks is removed. */
+  readonly merge?: boolean;
   readonly objects: readonly ApplyObject[];
 }
 
-/** One thing for the client to do. Every `url` is complete, with project and target. */
+/** `POST /1.0/x-apply`. The server plans again when it has the lock of the set. */
+export interface ApplyRunPost extends Omit<ApplyPost, 'prepares'> {
+  /** The objects whose data it may delete, each as {@link applyTitle} names it. */
+  readonly discard: readonly string[];
+}
+
+/** The metadata of its operation, once that has ended. */
+export interface ApplyOutcome {
+  readonly made?: readonly (ApplyName & Pick<ApplyChange, 'action'>)[];
+  readonly notes?: readonly string[];
+}
+
+/** One request, or a few. Every `url` is complete, with project and target. */
 export type ApplyStep =
   /** Sends a request, and waits for its operation if it has one. */
   | { readonly type: 'send'; readonly method: 'POST' | 'DELETE'; readonly url: string; readonly body?: unknown }
@@ -114,7 +128,9 @@ export type ApplyStep =
   /** Shuts it down, and kills it after `seconds`. */
   | { readonly type: 'stop'; readonly url: string; readonly seconds: number }
   /** Waits until it is healthy, or has run for `seconds` if it has no health check. */
-  | { readonly type: 'wait'; readonly url: string; readonly seconds: number };
+  | { readonly type: 'wait'; readonly url: string; readonly seconds: number }
+  /** Waits until its command has ended, which must be with status 0. */
+  | { readonly type: 'complete'; readonly url: string };
 
 export interface ApplyDifference {
   /** Such as `config.limits.cpu`, `devices.eth0.network` or `state`. */

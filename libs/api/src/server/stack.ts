@@ -6,6 +6,53 @@ export const STACK_SET_PREFIX = 'compose.';
 /** The key of an instance that names its service. */
 export const SERVICE_KEY = 'user.compose.service';
 
+export interface StackService {
+  readonly name: string;
+  readonly instance: string;
+  readonly image: string;
+  /** That of the instance; `Completed` or `Failed` once the command of a run-once service has ended; `Unknown` on a silent member. */
+  readonly status: string;
+  /** Empty without a health check. */
+  readonly health: string;
+  readonly location: string;
+  /** Such as `tcp:0.0.0.0:8080 -> 80`. */
+  readonly ports: readonly string[];
+}
+
+/** The state before an update. */
+export interface StackCheckpoint {
+  /** The snapshot of the volumes, and of the services that the update changed. */
+  readonly snapshot: string;
+  readonly created_at: string;
+  /** The instances that the update has added, which a rollback deletes. */
+  readonly added: readonly string[];
+}
+
+export interface Stack {
+  /** 0 for a stack of an earlier release, until it is applied again. */
+  readonly id: number;
+  readonly name: string;
+  readonly project: string;
+  /** `Interrupted`: an update has not ended. `Down`: only volumes are left. */
+  readonly status: 'Running' | 'Degraded' | 'Stopped' | 'Down' | 'Changing' | 'Interrupted';
+  /** In the order in which they start. */
+  readonly services: readonly StackService[];
+  /** Each as `POOL/NAME`. */
+  readonly volumes: readonly string[];
+  readonly networks: readonly string[];
+  /** What `rollback` returns to. */
+  readonly checkpoint: StackCheckpoint | null;
+}
+
+export const STACK_ACTIONS = ['start', 'stop', 'update', 'rollback', 'move'] as const;
+
+/** `POST /1.0/x-stacks/NAME`. `DELETE` takes the stack down, and with `volumes=true` deletes its volumes too. */
+export interface StackPost {
+  readonly action: (typeof STACK_ACTIONS)[number];
+  /** The cluster member, for `move`. */
+  readonly member?: string;
+}
+
 /** `GET /1.0/x-stack-layouts/NAME`: how the file of a stack is translated. */
 export interface StackLayout {
   /** Instances are named `STACK-SERVICE`, on networks of the stack. Otherwise they are named as their services, on that of the default profile. */

@@ -44,6 +44,9 @@ export const migration: Migration = {
   CREATE TABLE notification_targets (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, type TEXT NOT NULL,
     description TEXT NOT NULL, config TEXT NOT NULL, secrets TEXT NOT NULL, reported TEXT NOT NULL, revision INTEGER NOT NULL,
     error TEXT NOT NULL, UNIQUE (name));
+  CREATE TABLE applied_sets (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, project_id INTEGER NOT NULL, name TEXT NOT NULL,
+    node_id INTEGER REFERENCES nodes (id) ON DELETE SET NULL, operation TEXT NOT NULL, written TEXT NOT NULL, checkpoints TEXT NOT NULL,
+    UNIQUE (project_id, name), FOREIGN KEY (project_id) REFERENCES projects (id) ON DELETE CASCADE);
   CREATE TABLE floating_holders (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, address TEXT NOT NULL, node_id INTEGER NOT NULL,
     link TEXT NOT NULL, promised_ms INTEGER NOT NULL, UNIQUE (address), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
   CREATE TABLE mesh_backends (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, instance_id INTEGER NOT NULL, node_id INTEGER NOT NULL,

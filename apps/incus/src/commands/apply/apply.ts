@@ -1,20 +1,19 @@
-import { messageOf } from '@incus/base/fault.js';
 import { APPLY_EXTENSION, type ApplyMessage, type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
-import type { IncusClient } from '@incus/client/incus-client.js';
-import type { Cli } from '../../cli/cli.js';
+import { STACK_SET_PREFIX, STACKS_EXTENSION } from '@incus/api/server/stack.js';
+import { ApplySteps } from '@incus/client/apply-steps.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
-import { askBool } from '../../input/ask.js';
-import { print, printErrorLine, printLine, printRaw } from '../../output/stdio.js';
+import { waitFor } from '../../cli/wait.js';
+import { Progress } from '../../output/progress.js';
+import { print, printErrorLine, printRaw } from '../../output/stdio.js';
 import type { Described } from './documents.js';
 import { Export } from './export.js';
 import { readInput } from './input.js';
 import { planText } from './plan-text.js';
-import { Steps } from './steps.js';
+import { confirm, printMade, runOnSet } from './run.js';
 
 /** The exit code of a dry run that found something to change. */
 const DRIFT = 2;
-const DONE = { create: 'Created', update: 'Updated', delete: 'Deleted' } as const;
 
 export const apply = command({
   name: 'apply',
@@ -39,6 +38,7 @@ incus apply --export --project shop > shop.yaml
     file: listFlag('File or directory to apply, or - for standard input', 'f'),
     'dry-run': boolFlag('Show the plan, and change nothing'),
     prune: boolFlag('Delete what this set has created and no longer describes'),
+    exact: boolFlag('Also remove the keys and devices that this set has not written'),
     restart: boolFlag('Restart the instances whose changes need it'),
     set: textFlag('Name of the set (default: the name of the file or directory)'),
     yes: boolFlag('Delete data without asking', 'y'),
@@ -46,7 +46,7 @@ incus apply --export --project shop > shop.yaml
   },
   async run({ cli, args, flags, usage }) {
     const { file: paths = [], prune, restart } = flags;
-    if (flags.export && (paths.length > 0 || prune || restart || flags['dry-run'] || flags.set !== ''))
+    if (flags.export && (paths.length > 0 || prune || restart || flags.exact || flags['dry-run'] || flags.set !== ''))
       throw new Error('--export cannot be combined with the flags for applying');
     if (!flags.export && paths.length === 0) return usage();
     const { client, remote, name } = await cli.resource(args[0] ?? '');
@@ -56,12 +56,18 @@ incus apply --export --project shop > shop.yaml
     const { set, described } = await readInput({ cli, client, remote }, paths, flags.set);
     if (set === '' && prune) throw new Error('--prune needs --set here, because the input has no single name');
     const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
-    const post = { set: set || 'unnamed', prune, prepares: true, objects };
-    const plan = (await client.post<ApplyPlan>('/1.0/x-plans/apply', post)).envelope.metadata;
+    const isOnServer = await client.hasExtension(STACKS_EXTENSION);
+    const post = { set: set || 'unnamed', prune, objects, ...(isOnServer ? { merge: !flags.exact } : {}) };
+    const plan = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { ...post, prepares: true })).envelope.metadata;
     if (plan.errors.length > 0) throw new Error(errorsText(plan.errors, described));
-    if (!cli.quiet) report(plan);
-    if (!flags['dry-run']) return carryOut(cli, client, confirmed(plan, flags.yes));
-    if (plan.changes.length > 0) cli.exitCode = DRIFT;
+    if (!cli.quiet) report(plan, set.startsWith(STACK_SET_PREFIX));
+    if (flags['dry-run'] && plan.changes.length > 0) cli.exitCode = DRIFT;
+    if (flags['dry-run']) return;
+    const discard = confirmedLosses(plan, flags.yes);
+    // Also without changes: a different run may be under way, and images may be newer.
+    if (isOnServer) return void (await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, discard } }));
+    const steps = new ApplySteps(client, { wait: (operation) => waitFor(operation, new Progress(true)) });
+    await steps.follow(plan, (change) => printMade(cli, change));
   },
 });
 
@@ -73,9 +79,9 @@ const compact = (object: ApplyObject): Partial<ApplyObject> =>
     Object.entries(object).filter(([field, value]) => (['description', 'profiles'].includes(field) ? value !== null : !isEmpty(value))),
   );
 
-function report(plan: ApplyPlan): void {
+function report(plan: ApplyPlan, isStack: boolean): void {
   for (const note of plan.notes) printErrorLine(`Note: ${applyTitle(note)}: ${note.message}`);
-  print(planText(plan));
+  print(planText(plan, isStack));
 }
 
 function errorsText(errors: readonly ApplyMessage[], described: readonly Described[]): string {
@@ -91,28 +97,9 @@ function errorsText(errors: readonly ApplyMessage[], described: readonly Describ
   return [`Nothing was changed. The plan has ${errors.length === 1 ? 'an error' : `${errors.length} errors`}:`, ...lines].join('\n');
 }
 
-/** @throws Error unless the user agrees to lose the data */
-function confirmed(plan: ApplyPlan, isConfirmed: boolean): ApplyPlan {
-  const losing = plan.changes.filter((change) => change.deletes_data);
-  if (losing.length === 0 || isConfirmed) return plan;
-  const what = `the data of ${losing.map(applyTitle).join(', ')}`;
-  if (!process.stdin.isTTY) throw new Error(`Nothing was changed. The plan deletes ${what}: confirm that with --yes`);
-  if (!askBool(`Delete ${what}? (yes/no) [default=no]: `, 'no')) throw new Error('Nothing was changed');
-  return plan;
-}
-
-async function carryOut(cli: Cli, client: IncusClient, { prepare = [], changes }: ApplyPlan): Promise<void> {
-  const steps = new Steps(client);
-  await steps.prepare(prepare);
-  for (const [done, change] of changes.entries()) {
-    try {
-      await steps.carryOut(change);
-    } catch (error) {
-      const progress = `${done} of ${changes.length} changes were made. Fix the cause, and apply again`;
-      throw new Error(`Failed to ${change.action} ${applyTitle(change)}: ${messageOf(error)}\n${await steps.resumeStopped()}${progress}`, {
-        cause: error,
-      });
-    }
-    if (!cli.quiet) printLine(`${DONE[change.action]} ${applyTitle(change)}`);
-  }
+/** @returns The objects whose data the plan deletes. @throws Error unless the user agrees */
+function confirmedLosses(plan: ApplyPlan, isConfirmed: boolean): string[] {
+  const losing = plan.changes.filter((change) => change.deletes_data).map(applyTitle);
+  if (losing.length > 0 && !isConfirmed) confirm('The plan deletes', 'Delete', `the data of ${losing.join(', ')}`);
+  return losing;
 }

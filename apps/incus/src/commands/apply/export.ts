@@ -20,12 +20,13 @@ const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object
 
 const isSetting = (key: string): boolean => !key.startsWith('volatile.') && !Object.values<string>(APPLY_KEYS).includes(key);
 
-/** Its image is named as Docker does, which other documents would read as a remote. */
-const isService = ({ config }: Shown): boolean => /^[^/]+\/compose\./.test(config?.[APPLY_KEYS.set] ?? '');
+/** Its Compose file describes it, and would refuse one that a different set has created. */
+const isOfStack = ({ config }: Shown): boolean => /^[^/]+\/compose\./.test(config?.[APPLY_KEYS.set] ?? '');
 
 /** Writes what a project has as documents that apply without a change. */
 export class Export {
   private readonly project: string;
+  private readonly leftOut: string[] = [];
 
   constructor(
     private readonly cli: Cli,
@@ -45,7 +46,9 @@ export class Export {
         if (kind !== 'network') documents.push(documentOf(kind, one));
         else if (one['managed'] === true) documents.push(documentOf(kind, await this.withMembers(one, url + path`/${one.name}`)));
     for (const { name: pool } of pools) documents.push(...(await this.volumes(pool)));
-    return [...documents, ...(await this.instances())].join('---\n');
+    documents.push(...(await this.instances()));
+    if (this.leftOut.length > 0) printWarning(`These are left out, because their Compose file describes them: ${this.leftOut.join(', ')}`);
+    return documents.join('---\n');
   }
 
   /** A location is given only where the name does not say which volume is meant. */
@@ -61,24 +64,19 @@ export class Export {
     const { value: images } = await this.client.get<Image[]>('/1.0/images', { query: { recursion: 1 } });
     const names = new Map(images.map((image) => [image.fingerprint, this.nameOf(image)]));
     const instances = await this.own('/1.0/instances');
-    const services = instances.filter(isService).map(({ name }) => name);
-    if (services.length > 0)
-      printWarning(`These instances are left out, because their Compose file describes them: ${services.join(', ')}`);
-    return instances
-      .filter((instance) => !isService(instance))
-      .map((instance) => {
-        const all = instance.config ?? {};
-        const base = all['volatile.base_image'] ?? '';
-        const config = Object.fromEntries(Object.entries(all).filter(([key]) => !key.startsWith('image.')));
-        const state = instance['status'] === 'Stopped' ? 'stopped' : 'running';
-        return documentOf('instance', {
-          ...instance,
-          config,
-          state,
-          location: '',
-          image: all[APPLY_KEYS.image] ?? names.get(base) ?? base,
-        });
+    return instances.map((instance) => {
+      const all = instance.config ?? {};
+      const base = all['volatile.base_image'] ?? '';
+      const config = Object.fromEntries(Object.entries(all).filter(([key]) => !key.startsWith('image.')));
+      const state = instance['status'] === 'Stopped' ? 'stopped' : 'running';
+      return documentOf('instance', {
+        ...instance,
+        config,
+        state,
+        location: '',
+        image: all[APPLY_KEYS.image] ?? names.get(base) ?? base,
       });
+    });
   }
 
   /** By its remote if possible, so that the file also applies on a different server. */
@@ -98,10 +96,12 @@ export class Export {
     return { ...object, member_config: keys };
   }
 
-  /** Without what the project only uses of the default one. */
+  /** Without what the project only uses of the default one, and without stacks. */
   private async own(url: string): Promise<Shown[]> {
     const all = (await this.list(url)).map((one) => ({ ...one, project: one['project'] || this.project }));
-    return all.filter(({ project }) => project === this.project);
+    const own = all.filter(({ project }) => project === this.project);
+    this.leftOut.push(...own.filter((one) => isOfStack(one) && !one.name.includes('/')).map(({ name }) => name));
+    return own.filter((one) => !isOfStack(one));
   }
 
   private async list(url: string): Promise<Shown[]> {

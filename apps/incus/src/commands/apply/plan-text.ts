@@ -4,19 +4,22 @@ import { quoted } from '../../output/go-text.js';
 const SIGNS = { create: '+', update: '~', delete: '-' } as const;
 /** The server hides the keys that are declared secret. This guesses among the others, such as `user.password`. */
 const SECRET = /pass|secret|token|credential|[._]key$/i;
+/** Compose files have passwords in these under any name. */
+const OF_SERVICES = /^config\.(environment\.|oci\.(command|entrypoint)$|healthcheck\.command$)/;
 const VALUE_LENGTH_MAX = 100;
 
-function valueText(field: string, value: string): string {
-  if (SECRET.test(field)) return '(hidden)';
+function valueText(isSecret: boolean, value: string): string {
+  if (isSecret) return '(hidden)';
   const short = value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX)}…` : value;
   return /^\S+$/.test(short) ? short : quoted(short);
 }
 
-function differenceText({ field, from, to }: ApplyDifference): string {
-  if (from === '') return `+ ${field}: ${valueText(field, to)}`;
-  if (to === '') return `- ${field}: ${valueText(field, from)}`;
-  if (SECRET.test(field) || (!from.includes('\n') && !to.includes('\n')))
-    return `~ ${field}: ${valueText(field, from)} -> ${valueText(field, to)}`;
+function differenceText({ field, from, to }: ApplyDifference, isStack: boolean): string {
+  const isSecret = SECRET.test(field) || (isStack && OF_SERVICES.test(field));
+  if (from === '') return `+ ${field}: ${valueText(isSecret, to)}`;
+  if (to === '') return `- ${field}: ${valueText(isSecret, from)}`;
+  if (isSecret || (!from.includes('\n') && !to.includes('\n')))
+    return `~ ${field}: ${valueText(isSecret, from)} -> ${valueText(isSecret, to)}`;
   const [had, has] = [new Set(from.split('\n')), new Set(to.split('\n'))];
   const lines = (sign: string, these: Set<string>, others: Set<string>): string[] =>
     [...these].filter((line) => !others.has(line)).map((line) => `        ${sign} ${SECRET.test(line) ? '(hidden)' : line}`);
@@ -29,16 +32,16 @@ function restartText({ kind, restarts, needs_restart: keys }: ApplyChange): stri
   return [`${kind === 'instance' ? 'needs a restart' : 'its running instances need a restart'} for ${keys.join(', ')}`];
 }
 
-function changeText(change: ApplyChange): string {
+function changeText(change: ApplyChange, isStack: boolean): string {
   const { action, location, deletes_data: deletesData } = change;
   const remarks = [...(deletesData ? [action === 'delete' ? 'deletes its data' : 'replaces its root disk'] : []), ...restartText(change)];
   const heading = `${SIGNS[action]} ${applyTitle(change)}${action === 'create' && location !== '' ? ` on ${location}` : ''}`;
-  const lines = change.differences.map((difference) => `    ${differenceText(difference)}`);
+  const lines = change.differences.map((difference) => `    ${differenceText(difference, isStack)}`);
   return [remarks.length === 0 ? heading : `${heading} (${remarks.join('; ')})`, ...lines].join('\n');
 }
 
-export function planText({ changes, unchanged }: ApplyPlan): string {
+export function planText({ changes, unchanged }: ApplyPlan, isStack: boolean): string {
   const count = (action: ApplyChange['action']): string => `${changes.filter((change) => change.action === action).length} to ${action}`;
   const summary = changes.length === 0 ? 'No changes' : `Plan: ${count('create')}, ${count('update')}, ${count('delete')}`;
-  return [...changes.map(changeText), `${summary}, ${unchanged} unchanged`, ''].join('\n');
+  return [...changes.map((change) => changeText(change, isStack)), `${summary}, ${unchanged} unchanged`, ''].join('\n');
 }

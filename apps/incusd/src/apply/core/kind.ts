@@ -12,10 +12,11 @@ export type Outcome = Pick<ApplyChange, 'steps'> & Partial<Omit<ApplyChange, 'ac
 /** An object that exists. */
 export interface Found {
   readonly config: ConfigMap;
+  readonly devices?: DevicesMap;
   /** For a change of it. Default: the link of its name. */
   readonly url?: string;
-  /** @returns Undefined if it is as wanted. @throws Fault */
-  update(wanted: ApplyObject): Promise<Outcome | undefined>;
+  /** @param described Without what others have added. @returns Undefined if it is as wanted. @throws Fault */
+  update(wanted: ApplyObject, described: ApplyObject): Promise<Outcome | undefined>;
   /** @throws Fault */
   remove(): Promise<Outcome>;
 }

@@ -1,11 +1,23 @@
-import { Fault } from '@incus/base/fault.js';
 import type { ApplyMessage, ApplyName, ApplyObject, ApplyStep } from '@incus/api/server/apply.js';
-import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { Rehearsal, type Tables } from '@incus/db/store/rehearsal.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../../access/caller.js';
-import { authorize } from '../../access/decide.js';
-import { nameOf, objectUrl } from './object-names.js';
+import type { SourceImage } from '../../images/image-source.port.js';
+import { nameOf } from './object-names.js';
+import { demandRequest, mayRequest } from './request-rights.js';
+
+/** What only a run of the server knows. */
+export interface RunFacts {
+  /** The images that it has downloaded, by the link of their instance. */
+  readonly pulled?: ReadonlyMap<string, SourceImage>;
+  /** After a failure it brings the whole stack back, so no change needs a trial or an undo of its own. */
+  readonly hasCheckpoint?: boolean;
+  /** The objects say only what is to change, so nothing is removed from them. */
+  readonly isPartial?: boolean;
+  /** Pruning leaves volumes alone. */
+  readonly keepsVolumes?: boolean;
+}
 
 /** What the objects of one plan share: the database as the changes so far would leave it. */
 export class Scene {
@@ -14,6 +26,8 @@ export class Scene {
   readonly marking: ApplyStep[] = [];
   /** What `--prune` deletes, by the mark that each object has. */
   readonly pruned = new Map<string, ApplyName>();
+  /** The links of the instances that the changes so far start again. */
+  readonly restarted = new Set<string>();
   private copy: Rehearsal | undefined;
 
   /** @param attachers See `Order.attachers`. */
@@ -21,6 +35,7 @@ export class Scene {
     private readonly store: Store,
     private readonly caller: Caller,
     readonly attachers: ReadonlyMap<string, ApplyObject>,
+    readonly facts: RunFacts & { readonly isStack: boolean },
   ) {}
 
   read<T>(work: (view: View) => T): T {
@@ -50,18 +65,11 @@ export class Scene {
 
   /** Takes the decision that the request itself will get. @throws Fault `forbidden` */
   demand(object: ApplyName, method: string, url: string): void {
-    const asked = { method, path: url.split('?')[0] ?? '', anonymous: false, claimsTrust: false };
-    authorize(this.callerOf(object), asked, (project, feature) => this.read((view) => effectiveProject(view, project, feature)));
+    this.read((view) => demandRequest(view, this.callerOf(object), method, url));
   }
 
   may(method: string, object: ApplyName): boolean {
-    try {
-      this.demand(object, method, objectUrl(object));
-      return true;
-    } catch (error) {
-      if (error instanceof Fault) return false;
-      throw error;
-    }
+    return this.read((view) => mayRequest(view, this.caller, method, object));
   }
 
   note(object: ApplyName, message: string): void {

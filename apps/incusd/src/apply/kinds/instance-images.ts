@@ -30,7 +30,7 @@ export class InstanceImages {
     const { source, project } = wanted;
     if (source === null) return NO_IMAGE;
     const known = this.known.get(scene) ?? new Map<string, Promise<KnownImage>>();
-    const key = JSON.stringify([project, type, source, isUpdate]);
+    const key = JSON.stringify([project, type, source, isUpdate, wanted.pull]);
     const found = known.get(key) ?? this.lookUp(scene, wanted, source, type, !isUpdate);
     this.known.set(scene, known.set(key, found));
     return found;
@@ -43,6 +43,11 @@ export class InstanceImages {
     const caller = scene.callerOf({ ...wanted, project: isNew ? DEFAULT_PROJECT : project });
     if (isRemote(source)) {
       scene.read((view) => requireImageServer(view, project, source.server ?? ''));
+      // Registries limit the number of requests, and a launch takes a cached image without one.
+      const mayTakeCached = mustExist || wanted.pull === 'never';
+      if (mayTakeCached && !isNew && (await this.images.cached(caller, source, type)) !== undefined) return NO_IMAGE;
+      if (wanted.pull === 'never')
+        throw invalid(`The server does not have image ${quote(wanted.image)}, and may not pull it. Remove pull_policy`);
       return { image: undefined, architectures: await this.images.architectures(caller, source, type, { mustExist }) };
     }
     if (isNew && scene.read((view) => effectiveProject(view, project, 'images')) === project)

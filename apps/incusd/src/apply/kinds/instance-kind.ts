@@ -28,11 +28,13 @@ import { deleted, type Found, type Kind, type Outcome, requireSame } from '../co
 import { objectUrl } from '../core/object-names.js';
 import type { Scene } from '../core/scene.js';
 import { contentOf, type InstanceContent, restartKeys, wantedContent } from './instance-content.js';
+import { imageChange } from './instance-image-change.js';
 import { InstanceImages } from './instance-images.js';
 import { InstanceStates } from './instance-states.js';
 import { startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
 import { NewInstances } from './new-instances.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 
 const stateText = (isRunning: boolean): string => (isRunning ? 'running' : 'stopped');
 
@@ -53,7 +55,8 @@ export class InstanceKind implements Kind {
     return (
       stored && {
         config: stored.config,
-        update: (wanted) => this.update(scene, stored, checked(scene, wanted)),
+        devices: stored.devices,
+        update: (wanted, described) => this.update(scene, stored, checked(scene, wanted), Object.keys(described.config)),
         remove: () => remove(scene, object, stored),
       }
     );
@@ -62,39 +65,51 @@ export class InstanceKind implements Kind {
   async create(scene: Scene, given: ApplyObject): Promise<Outcome> {
     const wanted = checked(scene, given);
     const outcome = await this.creation.create(scene, wanted);
-    if (wanted.state === 'running') refuseAddressesOfPruned(scene, wanted);
+    if (wanted.state === 'running' || wanted.state === 'once') refuseAddressesOfPruned(scene, wanted);
     return outcome;
   }
 
-  private async update(scene: Scene, stored: InstanceRecord, wanted: ApplyObject): Promise<Outcome | undefined> {
+  /** @param ownKeys Those of the file, which a new image does not replace. */
+  private async update(
+    scene: Scene,
+    stored: InstanceRecord,
+    wanted: ApplyObject,
+    ownKeys: readonly string[],
+  ): Promise<Outcome | undefined> {
     this.requireSameInstance(stored, wanted);
     const { before, after, differences } = editOf(contentOf(stored), wantedContent(stored, wanted));
     const isEdited = differences.length > 0;
     const edited = isEdited ? await this.rehearse(scene, stored, wanted, after) : stored;
     // Also what the plan changes in its profiles.
     const later = restartKeys(scene.readReal((view) => findInstanceById(view, stored.id)) ?? stored, edited);
-    const applied = stored.config[APPLY_KEYS.image];
-    const isRebuilt = applied !== undefined && wanted.image !== '' && wanted.image !== applied;
+    const image = imageChange(scene, stored, wanted);
+    const isRebuilt = image !== undefined;
     const deletesData = isRebuilt && (!isApplication(stored.config) || unkeptPaths(stored).length > 0);
+    const isForeign = stored.config[APPLY_KEYS.image] === undefined;
     if (isRebuilt) await this.requireRebuildable(scene, stored, wanted, deletesData);
-    else if (applied === undefined && wanted.source !== null && wanted.source.fingerprint !== stored.config['volatile.base_image'])
+    else if (isForeign && wanted.source !== null && wanted.source.fingerprint !== stored.config['volatile.base_image'])
       scene.note(wanted, 'Its image is not compared, because it was not created by applying');
     const runs = await this.states.isRunning(scene, stored);
-    const willRun = wanted.state === '' ? runs : wanted.state === 'running';
+    const follows = wanted.restarts_with.some((name) => scene.restarted.has(objectUrl({ ...wanted, name })));
+    const isOutdated = isRebuilt || follows || (wanted.restart && later.length > 0);
+    const willRun = willItRun(wanted, stored, runs, isOutdated);
     const staysUp = runs && willRun;
     // Only an instance that is to run is restarted: otherwise the run after an interruption would leave it stopped.
-    const restarts = staysUp && (isRebuilt || (wanted.restart && wanted.state === 'running' && later.length > 0));
+    const restarts = staysUp && (isRebuilt || (isOutdated && wanted.state !== ''));
     if (!isEdited && !isRebuilt && !restarts && runs === willRun) return undefined;
     if (willRun && !runs && scene.read((view) => findNodeById(view, stored.nodeId))?.state === 'evacuated')
       throw conflict(`It cannot start, because cluster member ${quote(stored.location)} is evacuated. Restore the member first`);
     if (willRun && !runs) refuseAddressesOfPruned(scene, wanted);
-    const isStopped = runs && (!willRun || (restarts && !isRebuilt));
+    // Without a checkpoint, the rebuild of a running instance tries the new image by itself.
+    const isTried = scene.facts.hasCheckpoint !== true && wanted.state !== 'once';
+    const isStopped = runs && (!willRun || (restarts && !(isRebuilt && isTried)));
     if (stored.ephemeral && (isStopped || (runs && isRebuilt)))
       throw invalid('It is ephemeral, so the stop that this needs would delete it');
     const url = objectUrl(wanted);
+    if (restarts) scene.restarted.add(url);
     return {
       differences: [
-        ...only(isRebuilt, { field: 'image', from: applied ?? '', to: wanted.image }),
+        ...(image === undefined ? [] : [image]),
         ...differences,
         ...only(runs !== willRun, { field: 'state', from: stateText(runs), to: stateText(willRun) }),
       ],
@@ -104,11 +119,11 @@ export class InstanceKind implements Kind {
       steps: [
         ...only(isStopped, stopStep(wanted, stored)),
         ...only(isEdited, editStep(url, before, after)),
-        ...(isRebuilt ? rebuildSteps(wanted, [...unkeptPaths(stored), ...unkeptPaths(edited)]) : []),
+        ...(isRebuilt ? rebuildSteps(wanted, ownKeys, [...unkeptPaths(stored), ...unkeptPaths(edited)]) : []),
         ...(willRun && (isStopped || !runs) ? startSteps(wanted) : []),
-        ...only(isRebuilt ? willRun && !runs : restarts, trialStep(wanted)),
+        ...only(isTried && (isRebuilt ? willRun && !runs : restarts), trialStep(wanted)),
       ],
-      undo: only(restarts && isEdited, stopStep(wanted, stored), editStep(url, after, before), startStep(wanted)),
+      undo: only(isTried && restarts && isEdited, stopStep(wanted, stored), editStep(url, after, before), startStep(wanted)),
     };
   }
 
@@ -143,13 +158,21 @@ export class InstanceKind implements Kind {
   }
 }
 
+/** A run-once instance starts again until it has succeeded as it is described. */
+function willItRun({ state }: ApplyObject, { config }: InstanceRecord, runs: boolean, isOutdated: boolean): boolean {
+  if (state === 'once') return runs || isOutdated || config[EXIT_STATUS_KEY] !== '0';
+  return state === '' ? runs : state === 'running';
+}
+
 /** @returns The instance with its default state: one with an image runs. @throws Fault `invalid` */
 function checked(scene: Scene, wanted: ApplyObject): ApplyObject {
   const { project, name, type, state, image, source } = wanted;
   if (!isInstanceTypeName(type)) throw invalid(`Invalid type ${quote(type)}: use container or virtual-machine`);
-  if (!['', 'running', 'stopped'].includes(state)) throw invalid(`Invalid state ${quote(state)}: use running or stopped`);
+  if (!['', 'running', 'stopped', 'once'].includes(state)) throw invalid(`Invalid state ${quote(state)}: use running, stopped or once`);
   if ((image === '') !== (source === null) || (source !== null && source.type !== 'image'))
     throw invalid('An image needs both its name and a source of type "image"');
+  const stray = [...Object.keys(wanted.waits_for), ...wanted.restarts_with].find((other) => !wanted.depends_on.includes(other));
+  if (stray !== undefined) throw invalid(`It has a condition for ${quote(stray)}, which is not in depends_on`);
   for (const other of wanted.depends_on) {
     if (other === name) throw invalid('It depends on itself');
     scene.demand(wanted, 'GET', objectUrl({ ...wanted, name: other }));
@@ -173,8 +196,8 @@ function refuseAddressesOfPruned(scene: Scene, { project, name }: ApplyName): vo
  * The name of the image is recorded last, so that an interrupted rebuild is repeated.
  * @param discarded The paths that the plan names, and those whose data stays in a volume that it detaches.
  */
-function rebuildSteps(wanted: ApplyObject, discarded: readonly string[]): ApplyStep[] {
-  const body = { source: wanted.source, x_update: true, x_keep: Object.keys(wanted.config), x_discard: [...new Set(discarded)] };
+function rebuildSteps(wanted: ApplyObject, kept: readonly string[], discarded: readonly string[]): ApplyStep[] {
+  const body = { source: wanted.source, x_update: true, x_keep: kept, x_discard: [...new Set(discarded)] };
   return [
     { type: 'send', method: 'POST', url: objectUrl(wanted, 'rebuild'), body },
     { type: 'edit', url: objectUrl(wanted), config: { [APPLY_KEYS.image]: wanted.image }, fields: {} },

@@ -71,7 +71,7 @@ export class NewInstances {
     const target = this.thisMember.isClustered ? wanted.location : '';
     const { steps } = posted(wanted, { ...body, source: wanted.source ?? { type: 'none' } }, withTarget(collectionUrl(wanted), target));
     return {
-      steps: [...steps, ...(wanted.state === 'running' ? startSteps(wanted) : [])],
+      steps: [...steps, ...(wanted.state === 'running' || wanted.state === 'once' ? startSteps(wanted) : [])],
       differences: image === '' ? [] : [{ field: 'image', from: '', to: image }],
       location: this.thisMember.isClustered ? member : '',
     };

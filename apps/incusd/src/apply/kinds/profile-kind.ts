@@ -31,6 +31,7 @@ export class ProfileKind implements Kind {
     const [caller, { name, description, config, devices }] = [scene.callerOf(object), stored];
     return {
       config,
+      devices,
       update: async (wanted) => {
         const after = {
           description: wanted.description ?? description,

@@ -117,11 +117,6 @@ export class ImageDownloads {
     );
   }
 
-  /** Whether {@link obtain} would take an OCI image without asking its registry. */
-  async isCached(actor: Actor, wanted: WantedImage): Promise<boolean> {
-    return (await this.cached(actor, wanted)) !== undefined;
-  }
-
   /** Stores the credentials that the registry has just accepted, for later updates. */
   private async withLogin(image: ImageRecord, place: RemotePlace): Promise<ImageRecord> {
     const { origin, project, fingerprint } = image;
@@ -132,7 +127,8 @@ export class ImageDownloads {
     });
   }
 
-  private async cached(actor: Actor, wanted: WantedImage): Promise<DownloadedImage | undefined> {
+  /** The OCI image that {@link obtain} would take without asking its registry. */
+  async cached(actor: Actor, wanted: WantedImage): Promise<DownloadedImage | undefined> {
     const image = wanted.isNewest === true ? undefined : await this.store.read((view) => preferred(view, actor.project, wanted));
     return image && { image, isNew: false };
   }

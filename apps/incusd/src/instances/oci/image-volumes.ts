@@ -1,20 +1,24 @@
 import { posix } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { IMAGE_VOLUMES_KEY } from '@incus/api/instances/oci-config.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { devicesOfType } from '../core/device-selectors.js';
 
 const asDirectory = (path: string): string => posix.join('/', path, '/');
 
-/** The paths at which the image of an application container keeps data, and which are on the root disk. */
-export function unkeptPaths(instance: InstanceRecord): string[] {
-  const mounts = devicesOfType(instance.expandedDevices, 'disk').flatMap(([, { source, attached, path = '' }]) =>
+/** Those of the paths that are on the root disk. */
+export function pathsOffDisks(paths: readonly string[], devices: DevicesMap): string[] {
+  const mounts = devicesOfType(devices, 'disk').flatMap(([, { source, attached, path = '' }]) =>
     source && !isFalse(attached) ? [asDirectory(path)] : [],
   );
-  const paths = instance.config[IMAGE_VOLUMES_KEY]?.split(':') ?? [];
   return paths.filter((path) => !mounts.some((mount) => asDirectory(path).startsWith(mount)));
 }
+
+/** The paths at which the image of an application container keeps data, and which are on the root disk. */
+export const unkeptPaths = ({ config, expandedDevices }: InstanceRecord): string[] =>
+  pathsOffDisks(config[IMAGE_VOLUMES_KEY]?.split(':') ?? [], expandedDevices);
 
 /** @param discarded The paths whose data the caller gives up. @throws Fault `invalid` if an update would delete other data */
 export function refuseDataLoss(instance: InstanceRecord, discarded: readonly string[]): void {

@@ -14,13 +14,18 @@ const TABLES: Readonly<Record<ApplyKind, readonly [table: string, column: string
   instance: ['instances', 'instance_id'],
 };
 
+export interface Marked extends ApplyName {
+  readonly id: number;
+  readonly mark: string;
+}
+
 /** The marks of sets that begin with `prefix`, each with its object. Each line of the two keys is a mark. */
-export function markedObjects(view: View, kind: ApplyKind, prefix: string): (ApplyName & { readonly mark: string })[] {
+export function markedObjects(view: View, kind: ApplyKind, prefix: string): Marked[] {
   const [table, column] = TABLES[kind];
   const nameIn = (other: string, key: string, applies: boolean): string =>
     applies ? `IFNULL((SELECT name FROM ${other} WHERE id = o.${key}), '')` : "''";
-  const rows = view.all<ApplyName & { readonly mark: string }>(
-    `SELECT ? AS kind, o.name, c.value AS mark, ${nameIn('projects', 'project_id', kind !== 'pool' && kind !== 'project')} AS project,
+  const rows = view.all<Marked>(
+    `SELECT ? AS kind, o.id, o.name, c.value AS mark, ${nameIn('projects', 'project_id', kind !== 'pool' && kind !== 'project')} AS project,
        ${nameIn('storage_pools', 'storage_pool_id', kind === 'volume')} AS pool, ${nameIn('nodes', 'node_id', kind === 'volume')} AS location
      FROM ${table} o JOIN ${table}_config c ON c.${column} = o.id WHERE c.key IN (?, ?) AND instr(c.value, ?) > 0 ORDER BY o.id DESC`,
     ...[kind, APPLY_KEYS.set, APPLY_KEYS.shared, prefix],

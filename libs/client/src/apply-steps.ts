@@ -1,31 +1,58 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
-import type { ApplyChange, ApplyStep } from '@incus/api/server/apply.js';
+import { type ApplyChange, type ApplyPlan, type ApplyStep, applyTitle } from '@incus/api/server/apply.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { hasStatus } from '@incus/client/api-error.js';
-import type { CallOptions, IncusClient } from '@incus/client/incus-client.js';
-import { RunningOperation } from '@incus/client/running-operation.js';
-import { ifFound } from '../../cli/if-found.js';
-import { waitFor } from '../../cli/wait.js';
-import { Progress } from '../../output/progress.js';
+import { hasStatus } from './api-error.js';
+import type { CallOptions, IncusClient } from './incus-client.js';
+import { RunningOperation } from './running-operation.js';
 
-const POLL_MS = 250;
+const POLL_MS = 100;
+/** The exit status is stored just after an instance has stopped. */
+const EXIT_STATUS_MS = 5_000;
 /** The server changes volatile keys at any time. */
 const EDIT_ATTEMPTS = 5;
 
 const instanceName = (url: string): string => decodeURIComponent(url.split('/')[3] ?? '');
 
-/** Sends the requests of a plan. */
-export class Steps {
+const ifFound = <T>(request: Promise<T>): Promise<T | undefined> =>
+  request.catch((error: unknown) => (hasStatus(error, 404) ? undefined : Promise.reject(error as Error)));
+
+export interface StepOptions {
+  readonly wait?: (operation: RunningOperation) => Promise<unknown>;
+  /** Called before each step, and while one waits. @throws To end the run */
+  readonly check?: () => void;
+  /** Says more about an instance that has failed. */
+  readonly explain?: (stateUrl: string) => Promise<string>;
+}
+
+/** Sends the requests of a plan. The server does that as its caller; a client does it for a server without `POST /1.0/x-apply`. */
+export class ApplySteps {
   private readonly client: IncusClient;
   /** The states of the instances that {@link prepare} has stopped. */
   private readonly stopped: string[] = [];
 
   /** The URLs of steps have their projects. */
-  constructor(client: IncusClient) {
+  constructor(
+    client: IncusClient,
+    private readonly options: StepOptions = {},
+  ) {
     this.client = client.useProject('');
+  }
+
+  /** @throws Error that says how far it came */
+  async follow({ prepare = [], changes }: Pick<ApplyPlan, 'prepare' | 'changes'>, onMade: (change: ApplyChange) => void): Promise<void> {
+    await this.prepare(prepare);
+    for (const [done, change] of changes.entries()) {
+      await this.carryOut(change).catch(async (error: unknown) => {
+        const progress = `${done} of ${changes.length} changes were made. Fix the cause, and apply again`;
+        throw new Error(`${messageOf(error)}\n${await this.resumeStopped()}${progress}`, { cause: error });
+      });
+      onMade(change);
+    }
   }
 
   /** @throws Error, after the instances that it has stopped were started again */
@@ -42,13 +69,13 @@ export class Steps {
   }
 
   /** After a failure, starts the instances that were stopped for a deletion that has not happened. @returns A line for each */
-  async resumeStopped(): Promise<string> {
+  private async resumeStopped(): Promise<string> {
     let lines = '';
     for (const url of this.stopped.splice(0)) {
       const subject = `Instance ${instanceName(url)} was not deleted`;
       try {
         if ((await ifFound(this.stateOf(url))) === undefined) continue;
-        await this.take({ type: 'start', url });
+        await this.perform({ type: 'start', url });
         lines += `${subject}, and runs again\n`;
       } catch (error) {
         lines += `${subject}, but does not start again: ${messageOf(error)}\n`;
@@ -58,26 +85,33 @@ export class Steps {
   }
 
   /** @throws Error, after the change was undone where the plan says how */
-  async carryOut({ steps, undo }: ApplyChange): Promise<void> {
+  async carryOut(change: ApplyChange): Promise<void> {
+    const { action, steps, undo } = change;
     for (const [index, step] of steps.entries()) {
       try {
         await this.take(step);
       } catch (error) {
-        throw index === 0 || undo.length === 0 ? error : new Error(`${messageOf(error)}. ${await this.undo(undo)}`, { cause: error });
+        const undone = index === 0 || undo.length === 0 ? '' : `. ${await this.undo(undo)}`;
+        throw new Error(`Failed to ${action} ${applyTitle(change)}: ${messageOf(error)}${undone}`, { cause: error });
       }
     }
   }
 
   private async undo(steps: readonly ApplyStep[]): Promise<string> {
     try {
-      for (const step of steps) await this.take(step);
+      for (const step of steps) await this.perform(step);
       return 'Its former configuration is back';
     } catch (error) {
       return `Bringing back its former configuration failed too: ${messageOf(error)}`;
     }
   }
 
-  private async take(step: ApplyStep): Promise<void> {
+  async take(step: ApplyStep): Promise<void> {
+    this.options.check?.();
+    await this.perform(step);
+  }
+
+  private async perform(step: ApplyStep): Promise<void> {
     switch (step.type) {
       case 'send':
         // An ephemeral instance is gone once it has stopped.
@@ -92,16 +126,20 @@ export class Steps {
         return this.stop(step.url, step.seconds);
       case 'wait':
         return this.untilHealthy(step.url, step.seconds);
+      case 'complete':
+        return this.untilCompleted(step.url);
       default:
         throw new Error('The plan has a step that this client does not know. Upgrade the client');
     }
   }
 
-  private async send(method: string, url: string, options: CallOptions = {}): Promise<void> {
+  /** Also waits for its operation. */
+  async send(method: string, url: string, options: CallOptions = {}): Promise<void> {
     const { envelope } = await this.client.raw<Operation>(method, url, options);
     if (envelope.type !== 'async') return;
     const project = new URLSearchParams(url.split('?')[1]).get('project') ?? '';
-    await waitFor(new RunningOperation(this.client.useProject(project), envelope.metadata, undefined), new Progress(true));
+    const operation = new RunningOperation(this.client.useProject(project), envelope.metadata);
+    await (this.options.wait?.(operation) ?? operation.wait());
   }
 
   private async edit(url: string, changes: ConfigMap, fields: Readonly<Record<string, unknown>>): Promise<void> {
@@ -126,16 +164,35 @@ export class Steps {
 
   /** A health check ends its start by itself, after its start period and its retries, unless the instance pauses or starts again. */
   private async untilHealthy(url: string, seconds: number): Promise<void> {
-    const name = instanceName(url);
     const [first, untilMs] = [await this.stateOf(url), performance.now() + seconds * 1000];
     for (let state = first; ; state = await this.stateOf(url)) {
       const { status, pid, x_health: health } = state;
-      if (status !== 'Running' && status !== 'Ready') throw new Error(`Instance ${name} is not running: its status is ${status}`);
-      if (pid !== first.pid) throw new Error(`Instance ${name} has ended, and was started again`);
-      if (health?.status === 'unhealthy') throw new Error(`Instance ${name} is unhealthy. "incus info ${name}" says why`);
+      if (status !== 'Running' && status !== 'Ready') return this.fail(url, `is not running: its status is ${status}`);
+      if (pid !== first.pid) return this.fail(url, 'has ended, and was started again');
+      if (health?.status === 'unhealthy') return this.fail(url, `is unhealthy. "incus info ${instanceName(url)}" says why`);
       if (health === undefined ? performance.now() >= untilMs : health.status === 'healthy') return;
-      await pause(POLL_MS);
+      await this.pause();
     }
+  }
+
+  private async untilCompleted(url: string): Promise<void> {
+    for (let ranMs = performance.now(); ; await this.pause()) {
+      const { status, config } = (await this.client.get<Instance>(url.replace(/\/state(?=\?|$)/, ''))).value;
+      const exit = config[EXIT_STATUS_KEY];
+      if (status !== 'Stopped') ranMs = performance.now();
+      else if (exit === '0') return;
+      else if (exit !== undefined) return this.fail(url, `has ended with status ${exit}`);
+      else if (performance.now() - ranMs > EXIT_STATUS_MS) return this.fail(url, 'was stopped before its command had ended');
+    }
+  }
+
+  private async pause(): Promise<void> {
+    await pause(POLL_MS);
+    this.options.check?.();
+  }
+
+  private async fail(url: string, what: string): Promise<never> {
+    throw new Error(`Instance ${instanceName(url)} ${what}${(await this.options.explain?.(url)) ?? ''}`);
   }
 
   private async isStopped(url: string): Promise<boolean> {

@@ -1,0 +1,86 @@
+import type { StackPost } from '@incus/api/server/stack.js';
+import type { Cli } from '../../cli/cli.js';
+import { command } from '../../cli/command.js';
+import { boolFlag, textFlag } from '../../cli/flags.js';
+import { localDate } from '../../output/dates.js';
+import { printLine } from '../../output/stdio.js';
+import { confirm, runOnSet } from '../apply/run.js';
+import { namedStack, STACK_USAGE } from './named-stack.js';
+
+const COMMON = { usage: STACK_USAGE, arity: [1, 1] } as const;
+
+async function act(cli: Cli, argument: string | undefined, action: StackPost['action'], member = ''): Promise<number> {
+  const { client, url } = await namedStack(cli, argument);
+  return runOnSet(cli, client, { method: 'POST', url, body: { action, member } });
+}
+
+export const start = command({
+  ...COMMON,
+  name: 'start',
+  short: 'Start the services of a stack, each after those that it depends on',
+  run: async ({ cli, args }) => void (await act(cli, args[0], 'start')),
+});
+
+export const stop = command({
+  ...COMMON,
+  name: 'stop',
+  short: 'Stop the services of a stack, each before those that it depends on',
+  run: async ({ cli, args }) => void (await act(cli, args[0], 'stop')),
+});
+
+export const update = command({
+  ...COMMON,
+  name: 'update',
+  short: 'Update the services of a stack to the newest images of their tags',
+  long: `Update the services of a stack to the newest images of their tags
+
+If a service then fails, all services and volumes go back to their state before the update.`,
+  async run({ cli, args }) {
+    if ((await act(cli, args[0], 'update')) === 0 && !cli.quiet) printLine('All images are the newest');
+  },
+});
+
+export const rollback = command({
+  ...COMMON,
+  name: 'rollback',
+  short: 'Bring services and volumes back to their state before the last update',
+  long: `Bring services and volumes back to their state before the last update
+
+What the volumes have now is kept as a snapshot. Services that the update has added are deleted.`,
+  flags: { yes: boolFlag('Roll back without asking', 'y') },
+  async run({ cli, args, flags }) {
+    const { checkpoint } = await (await namedStack(cli, args[0])).read();
+    if (checkpoint !== null && !flags.yes) {
+      const added = checkpoint.added.length === 0 ? '' : `, without ${checkpoint.added.join(', ')}`;
+      confirm('This takes', 'Take', `the stack and its data back to ${localDate(checkpoint.created_at)}${added}`);
+    }
+    await act(cli, args[0], 'rollback');
+  },
+});
+
+export const move = command({
+  ...COMMON,
+  name: 'move',
+  short: 'Move a stack, with its volumes and published ports, to a different cluster member',
+  flags: { target: textFlag('Cluster member name') },
+  async run({ cli, args, flags }) {
+    if (flags.target === '') throw new Error('Name the cluster member with --target');
+    await act(cli, args[0], 'move', flags.target);
+  },
+});
+
+export const down = command({
+  ...COMMON,
+  name: 'down',
+  short: 'Delete the services and networks of a stack',
+  long: `Delete the services and networks of a stack
+
+Its volumes stay, and the next apply of the file uses them again.`,
+  flags: { volumes: boolFlag('Delete its volumes too'), yes: boolFlag('Delete the volumes without asking', 'y') },
+  async run({ cli, args, flags }) {
+    const { client, url, read } = await namedStack(cli, args[0]);
+    const volumes = flags.volumes && !flags.yes ? (await read()).volumes : [];
+    if (volumes.length > 0) confirm('This deletes', 'Delete', `the data of ${volumes.join(', ')}`);
+    await runOnSet(cli, client, { method: 'DELETE', url, options: { query: { volumes: flags.volumes ? 'true' : undefined } } });
+  },
+});

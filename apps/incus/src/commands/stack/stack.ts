@@ -1,0 +1,13 @@
+import { group } from '../../cli/command.js';
+import { down, move, rollback, start, stop, update } from './actions.js';
+import { list, show } from './list.js';
+import { logs } from './logs.js';
+
+export const stack = group({
+  name: 'stack',
+  short: 'Manage the stacks of Compose files',
+  long: `Manage the stacks of Compose files
+
+"incus apply -f compose.yaml" creates or changes a stack.`,
+  commands: [down, list, logs, move, rollback, show, start, stop, update],
+});

@@ -1,0 +1,55 @@
+/** A set owns the keys and devices that it has written, and leaves the others alone. */
+import type { ApplyObject } from '@incus/api/server/apply.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import { settingsOf } from './differences.js';
+
+/** What people set by hand on the objects of a file, to protect them. */
+const PROTECTION = /^(snapshots|backups|replication|security\.protection)\./;
+
+interface Stored {
+  readonly config: ConfigMap;
+  readonly devices?: DevicesMap;
+}
+
+const optionsOf = (devices: DevicesMap): Written['devices'] =>
+  Object.fromEntries(Object.entries(devices).map(([name, device]) => [name, Object.keys(device)]));
+
+export function writtenBy({ kind, config, devices, depends_on, waits_for, restarts_with, state }: ApplyObject): Written {
+  const keys = { config: Object.keys(config), devices: optionsOf(devices) };
+  return kind === 'instance' ? { ...keys, depends_on, waits_for, restarts_with, runsOnce: state === 'once' } : keys;
+}
+
+/** For a run that may end anywhere between the two. */
+export function writtenByEither(before: Written, after: Written): Written {
+  const both = (one: readonly string[] = [], other: readonly string[] = []): string[] => [...new Set([...one, ...other])];
+  const names = both(Object.keys(before.devices), Object.keys(after.devices));
+  const devices = Object.fromEntries(names.map((name) => [name, both(before.devices[name], after.devices[name])]));
+  return { ...before, config: both(before.config, after.config), devices };
+}
+
+/**
+ * For an object without a record. Release 0.2.0 kept none, and made what it created equal to the file.
+ * @param isOwn The set has created the object.
+ */
+export const presumedWritten = ({ config, devices = {} }: Stored, isOwn: boolean): Written =>
+  isOwn ? { config: Object.keys(config).filter((key) => !PROTECTION.test(key)), devices: optionsOf(devices) } : { config: [], devices: {} };
+
+const without = (map: ConfigMap, keys: readonly string[] = []): ConfigMap =>
+  Object.fromEntries(Object.entries(map).filter(([key]) => !keys.includes(key)));
+
+/** The object with what others have added to it. */
+export function withForeign(wanted: ApplyObject, { config, devices = {} }: Stored, written: Written): ApplyObject {
+  const foreign = Object.entries(devices).flatMap(([name, device]) => {
+    const [own, options] = [Object.hasOwn(wanted.devices, name) ? wanted.devices[name] : undefined, written.devices[name]];
+    if (own === undefined) return Object.hasOwn(written.devices, name) ? [] : [[name, device] as const];
+    // The options of a different device would not fit.
+    const isSame = Array.isArray(options) && ['type', 'source', 'network', 'nictype'].every((key) => own[key] === device[key]);
+    return isSame ? [[name, { ...without(device, options), ...own }] as const] : [];
+  });
+  return {
+    ...wanted,
+    config: { ...without(settingsOf(config), written.config), ...wanted.config },
+    devices: { ...wanted.devices, ...Object.fromEntries(foreign) },
+  };
+}

@@ -1,0 +1,146 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid, notFound } from '@incus/base/fault.js';
+import { applyTitle } from '@incus/api/server/apply.js';
+import { STACK_SET_PREFIX, type StackPost } from '@incus/api/server/stack.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { setsLockedBy } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../access/caller.js';
+import { clock } from '../../clock.js';
+import { Log } from '../../log.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import type { Operation } from '../../operations/operation.js';
+import { StoreOf } from '../../store.port.js';
+import { markPrefix, objectUrl } from '../core/object-names.js';
+import { demandRequest, mayRequest } from '../core/request-rights.js';
+import { objectsOfSets, type SetObject } from '../core/set-objects.js';
+import { startSteps, stopStep } from '../kinds/instance-steps.js';
+import { Applier } from '../run/applier.js';
+import type { HeldSet } from '../run/set-locks.js';
+import { type Run, SetRuns } from '../run/set-runs.js';
+import { stateOf } from './checkpoint-requests.js';
+import { StackMoves } from './stack-moves.js';
+import { type Service, servicesOf } from './stack-services.js';
+import { StackUpdates } from './stack-updates.js';
+
+/** After a longer outage the services may have run for a long time, and only a person can decide to take their data back. */
+const RECOVERY_MS = 15 * 60_000;
+
+/** The description of each operation, and the request below a service that the caller must be allowed. */
+const ACTIONS = {
+  start: ['Starting stack', 'PUT', 'state'],
+  stop: ['Stopping stack', 'PUT', 'state'],
+  update: ['Updating stack', 'POST', 'rebuild'],
+  rollback: ['Rolling back stack', 'PUT'],
+  move: ['Moving stack', 'POST'],
+} as const;
+
+/** What `incus stack` does to a whole stack. */
+@Injectable()
+export class StackActions {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(SetRuns) private readonly runs: SetRuns,
+    @Inject(Applier) private readonly applier: Applier,
+    @Inject(StackUpdates) private readonly updates: StackUpdates,
+    @Inject(StackMoves) private readonly moves: StackMoves,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Takes back the updates that the last daemon of this member left unfinished. Call it when the daemon answers requests. */
+  async recoverAll(): Promise<void> {
+    const sets = await this.store.read((view) => setsLockedBy(view, this.thisMember.id));
+    for (const { project, name } of sets.filter(({ checkpoints }) => checkpoints.open !== undefined)) {
+      const operation = this.runs.begin(daemonIn(project), { description: 'Recovering stack' }, (run) =>
+        this.runs.locked(run, name, (held) => this.recover(run, held)),
+      );
+      await operation.done;
+      this.log.warn({ err: operation.failure, project, set: name }, 'the update of a stack was interrupted');
+    }
+  }
+
+  /** @throws Fault `not-found`, `forbidden` */
+  async begin(caller: Caller, name: string, { action, member = '' }: StackPost): Promise<Operation> {
+    if (member !== '' && action !== 'move') throw invalid(`The action ${quote(action)} takes no member`);
+    const [description, method, ...below] = ACTIONS[action];
+    const instances = (await this.visible(caller, name)).filter(({ kind }) => kind === 'instance');
+    if (instances.length === 0) throw invalid(`Stack ${quote(name)} is down. Apply its file again`);
+    for (const one of instances) this.store.readNow((view) => demandRequest(view, caller, method, objectUrl(one, ...below)));
+    return this.locked(caller, name, description, (run, held) =>
+      action === 'move' ? this.moves.move(run, this.services(held), member) : this[action](run, held),
+    );
+  }
+
+  /** @throws Fault `not-found`, `forbidden` */
+  async beginDown(caller: Caller, name: string, withVolumes: boolean): Promise<Operation> {
+    const doomed = (await this.visible(caller, name)).filter(({ kind }) => withVolumes || kind !== 'volume');
+    if (doomed.length === 0) throw invalid(`Stack ${quote(name)} is down already. Its volumes go with --volumes`);
+    for (const one of doomed) this.store.readNow((view) => demandRequest(view, caller, 'DELETE', objectUrl(one)));
+    return this.locked(caller, name, 'Taking down stack', async (run, held) => {
+      const post = { set: held.record.name, prune: true, merge: true, objects: [], discard: doomed.map(applyTitle) };
+      await this.applier.apply(run, held, post, { keepsVolumes: !withVolumes });
+      await this.updates.close(run, held, { isOutdated: true });
+    });
+  }
+
+  private locked(caller: Caller, name: string, description: string, work: (run: Run, held: HeldSet) => Promise<void>): Operation {
+    return this.runs.begin(caller, { description }, (run) =>
+      this.runs.locked(run, STACK_SET_PREFIX + name, async (held) => {
+        await this.updates.clearAway(run, held);
+        await work(run, held);
+      }),
+    );
+  }
+
+  /** Run-once services run again, as with Compose. */
+  private async start(run: Run, held: HeldSet): Promise<void> {
+    for (const { object } of this.services(held)) for (const step of startSteps(object)) await run.steps.take(step);
+  }
+
+  private async stop(run: Run, held: HeldSet): Promise<void> {
+    for (const { object, instance } of this.services(held).toReversed()) await run.steps.take(stopStep(object, instance));
+  }
+
+  /** A service that is stopped gets its new image, and stays stopped. */
+  private async update(run: Run, held: HeldSet): Promise<void> {
+    const objects = await Promise.all(
+      this.services(held).map(async ({ object }) => {
+        if (object.source === null) run.note(`The image of ${object.name} came from no registry, so it is not updated`);
+        const isStopped = object.state !== 'once' && (await stateOf(run, object)).status === 'Stopped';
+        return { ...object, pull: 'always', state: isStopped ? 'stopped' : object.state } as const;
+      }),
+    );
+    await this.applier.update(run, held, objects);
+  }
+
+  private async rollback(run: Run, held: HeldSet): Promise<void> {
+    const { open, last } = held.record.checkpoints;
+    const checkpoint = open ?? last;
+    if (checkpoint === undefined) throw invalid('The stack has no update to roll back. To change it, apply the earlier file');
+    run.note(await this.updates.rollBack(run, held, checkpoint));
+  }
+
+  private async recover(run: Run, held: HeldSet): Promise<void> {
+    await this.updates.clearAway(run, held);
+    const { open } = held.record.checkpoints;
+    if (open !== undefined && Math.abs(clock.nowMs() - Date.parse(open.createdAt)) < RECOVERY_MS) await this.rollback(run, held);
+  }
+
+  private services({ record: { project, name, written } }: HeldSet): Service[] {
+    return this.store.readNow((view) => servicesOf(view, project, name, written));
+  }
+
+  private async visible(caller: Caller, name: string): Promise<SetObject[]> {
+    const objects = await this.store.read((view) =>
+      objectsOfSets(view, markPrefix(caller.project, STACK_SET_PREFIX + name)).filter((one) => mayRequest(view, caller, 'GET', one)),
+    );
+    if (objects.length === 0) throw notFound(`Stack ${quote(name)} not found`);
+    return objects;
+  }
+}
+
+const daemonIn = (project: string): Caller => ({
+  ...{ identity: { kind: 'unix', username: 'root' }, project, allProjects: false, signal: new AbortController().signal },
+  requestor: { username: 'root', protocol: 'unix', address: '@' },
+});

@@ -1,0 +1,82 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid, messageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { planReplication, volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
+import { isUnlimited } from '../../access/authorizer.js';
+import { PlanRunner } from '../../evacuation/plan-runner.js';
+import { devicesOfType } from '../../instances/core/device-selectors.js';
+import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
+import { checkTarget } from '../../member/member-targets.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import type { Run } from '../run/set-runs.js';
+import { stateOf } from './checkpoint-requests.js';
+import type { Service } from './stack-services.js';
+
+/** Moves the services of a stack with the steps of an evacuation, which may separate them until the last has moved. */
+@Injectable()
+export class StackMoves {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(PlanRunner) private readonly runner: PlanRunner,
+  ) {}
+
+  /** If one service fails to move, the others go back. A further run finishes an interrupted one. */
+  async move(run: Run, services: readonly Service[], member: string): Promise<void> {
+    if (!this.thisMember.isClustered) throw invalid("This server isn't part of a cluster");
+    if (member === '' || member.startsWith('@')) throw invalid('Name the cluster member that gets the stack');
+    const leaving = services.filter(({ instance }) => instance.location !== member);
+    if (leaving.length === 0) throw invalid(`The stack is on ${quote(member)} already`);
+    await this.store.read((view) => {
+      checkTarget(view, run.caller, member);
+      for (const { instance } of leaving) requireMovable(view, instance, member);
+    });
+    const begun: Service[] = [];
+    try {
+      for (const service of leaving) {
+        run.caller.signal.throwIfAborted();
+        run.progress(`Moving ${service.instance.name}`);
+        begun.unshift(service);
+        await this.moveOne(run, service, member);
+      }
+    } catch (error) {
+      const failures: string[] = [];
+      for (const one of begun)
+        await this.moveOne(run, one, one.instance.location).catch((cause: unknown) =>
+          failures.push(`${one.instance.name}: ${messageOf(cause)}`),
+        );
+      const outcome = failures.length === 0 ? 'The stack is where it was' : `These did not move back: ${failures.join('; ')}`;
+      throw new Error(`Failed to move ${begun[0]?.instance.name}: ${messageOf(error)}. ${outcome}`, { cause: error });
+    }
+  }
+
+  private async moveOne(run: Run, { instance, object }: Service, to: string): Promise<void> {
+    // Members take such steps for administrators only. The rights of others were checked before.
+    const caller = isUnlimited(run.caller) ? run.caller : undefined;
+    const take = (step: EvacuationStep): Promise<void> => this.runner.carryOut(caller, instance.id, step, new AbortController().signal);
+    if (this.store.readNow((view) => planReplication(view, instance, isSharedPool)).volumes.length > 0)
+      return take({ kind: 'move', to, isRefresh: true });
+    // A root disk on shared storage is not copied.
+    const runs = (await stateOf(run, object)).status !== 'Stopped';
+    if (runs) await take({ kind: 'stop', graceMs: hostShutdownMs(instance) });
+    await take({ kind: 'move', to }).finally(() => runs && take({ kind: 'start' }));
+  }
+}
+
+/** @throws Fault `invalid` */
+function requireMovable(view: View, instance: InstanceRecord, member: string): void {
+  const path = devicesOfType(instance.expandedDevices, 'disk').find(([, { pool, source }]) => !pool && source?.startsWith('/'))?.[1][
+    'source'
+  ];
+  const obstacle =
+    path === undefined
+      ? volumeObstacle(view, planReplication(view, instance, isSharedPool), getNode(view, member).id)
+      : `It uses the host path ${path}. Keep that data in a volume`;
+  if (obstacle !== undefined) throw invalid(`Nothing was changed. Instance ${quote(instance.name)} cannot move: ${obstacle}`);
+}

@@ -1,0 +1,137 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { notFound } from '@incus/base/fault.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
+import { isRestrictedProject, listed } from '@incus/api/projects/project-restrictions.js';
+import { APPLY_KEYS, bareObject } from '@incus/api/server/apply.js';
+import { SERVICE_KEY, STACK_SET_PREFIX, type Stack, type StackLayout, type StackService } from '@incus/api/server/stack.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { type AppliedSetRecord, findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { SUBNETS_KEY } from '@incus/drivers/network/mesh/mesh-rules.js';
+import type { Caller } from '../../access/caller.js';
+import { Settings } from '../../config/settings.js';
+import { asCaller } from '../../http/own-requests.js';
+import { devicesOfType } from '../../instances/core/device-selectors.js';
+import { StoreOf } from '../../store.port.js';
+import { collectionUrl, markPrefix, objectUrl } from '../core/object-names.js';
+import { mayRequest } from '../core/request-rights.js';
+import { objectsOfSets, type SetObject } from '../core/set-objects.js';
+import { SetLocks } from '../run/set-locks.js';
+import { type Service, servicesOf } from './stack-services.js';
+
+type States = (service: Service) => Promise<InstanceState | undefined>;
+
+const KINDS = ['network', 'volume', 'instance'] as const;
+const STATE_MS = 5_000;
+
+/** A stack is what has the mark of its set, so its status is that of what is there. */
+@Injectable()
+export class StacksService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Settings private readonly settings: Settings,
+    @Inject(SetLocks) private readonly locks: SetLocks,
+  ) {}
+
+  async list(caller: Caller): Promise<Stack[]> {
+    return this.stacks(caller, caller.allProjects ? '' : `${caller.project}/${STACK_SET_PREFIX}`);
+  }
+
+  /** @throws Fault `not-found` */
+  async get(caller: Caller, name: string): Promise<Stack> {
+    const [stack] = await this.stacks(caller, markPrefix(caller.project, STACK_SET_PREFIX + name));
+    if (stack === undefined) throw notFound(`Stack ${quote(name)} not found`);
+    return stack;
+  }
+
+  /** A stack keeps its layout as long as it has instances. */
+  layout(caller: Caller, name: string): Promise<StackLayout> {
+    return this.store.read((view) => {
+      const services = servicesOf(view, caller.project, STACK_SET_PREFIX + name, {}).filter(({ object }) =>
+        mayRequest(view, caller, 'GET', object),
+      );
+      const isPlain = services.some(({ instance }) => (instance.config[SERVICE_KEY] ?? instance.name) === instance.name);
+      const plain = `the stack uses the network of the default profile. To change that, run "incus stack down ${name}", which keeps its volumes`;
+      const reason = services.length === 0 ? whyNoNetworks(view, caller) : isPlain ? whyNoNetworks(view, caller) || plain : '';
+      return { own_networks: reason === '', reason };
+    });
+  }
+
+  private async stacks(caller: Caller, prefix: string): Promise<Stack[]> {
+    const sets = new Map<string, SetObject[]>();
+    const isShown = (view: View, one: SetObject): boolean =>
+      one.set.startsWith(`${one.project}/${STACK_SET_PREFIX}`) && mayRequest(view, caller, 'GET', one);
+    for (const one of await this.store.read((view) => objectsOfSets(view, prefix, KINDS).filter((object) => isShown(view, object))))
+      sets.set(one.set, [...(sets.get(one.set) ?? []), one]);
+    return asCaller(this.settings.paths.socket, caller, async (client) => {
+      const states: States = async ({ object }) => {
+        const [answer] = await Promise.allSettled([
+          client.get<InstanceState>(objectUrl(object, 'state'), { signal: AbortSignal.timeout(STATE_MS) }),
+        ]);
+        return answer.status === 'fulfilled' ? answer.value.value : undefined;
+      };
+      const stacks: Stack[] = [];
+      for (const [set, objects] of [...sets].sort(([a], [b]) => (a < b ? -1 : 1))) stacks.push(await this.stackOf(set, objects, states));
+      return stacks;
+    });
+  }
+
+  private async stackOf(qualified: string, objects: readonly SetObject[], states: States): Promise<Stack> {
+    const [project = '', set = ''] = qualified.split('/');
+    const record = this.store.readNow((view) => findAppliedSet(view, project, set));
+    const namesOf = (kind: string): string[] =>
+      objects.flatMap((one) => (one.kind === kind ? [one.pool === '' ? one.name : `${one.pool}/${one.name}`] : [])).sort();
+    const own = this.store.readNow((view) => servicesOf(view, project, set, record?.written ?? {}));
+    const shown = own.filter(({ object }) => namesOf('instance').includes(object.name));
+    const services = await Promise.all(shown.map(async (one) => serviceOf(one, await states(one))));
+    const { open, last } = record?.checkpoints ?? {};
+    const checkpoint = open?.isComplete ? open : last;
+    return {
+      ...{
+        id: record?.id ?? 0,
+        name: set.slice(STACK_SET_PREFIX.length),
+        project,
+        status: await this.statusOf(record, services),
+        services,
+      },
+      ...{ volumes: namesOf('volume'), networks: namesOf('network') },
+      checkpoint:
+        checkpoint === undefined ? null : { snapshot: checkpoint.snapshot, created_at: checkpoint.createdAt, added: checkpoint.added },
+    };
+  }
+
+  private async statusOf(record: AppliedSetRecord | undefined, services: readonly StackService[]): Promise<Stack['status']> {
+    if (record !== undefined && (await this.locks.isHeld(record))) return 'Changing';
+    if (record?.checkpoints.open !== undefined) return 'Interrupted';
+    if (services.length === 0) return 'Down';
+    if (services.every(({ status }) => status === 'Stopped' || status === 'Completed')) return 'Stopped';
+    const isWell = ({ status, health }: StackService): boolean =>
+      ['Running', 'Ready', 'Completed'].includes(status) && health !== 'unhealthy';
+    return services.every(isWell) ? 'Running' : 'Degraded';
+  }
+}
+
+function serviceOf({ instance, object }: Service, state: InstanceState | undefined): StackService {
+  const { name, config, location, expandedDevices } = instance;
+  const exit = object.state === 'once' && state?.status === 'Stopped' ? config[EXIT_STATUS_KEY] : undefined;
+  return {
+    ...{ name: config[SERVICE_KEY] ?? name, instance: name, image: config[APPLY_KEYS.image] ?? '', location },
+    status: exit === undefined ? (state?.status ?? 'Unknown') : exit === '0' ? 'Completed' : 'Failed',
+    health: state?.x_health?.status ?? '',
+    ports: devicesOfType(expandedDevices, 'proxy').map(([, { listen, connect = '' }]) => `${listen} -> ${connect.split(':').at(-1)}`),
+  };
+}
+
+/** @returns Empty if a new stack gets networks of its own. */
+function whyNoNetworks(view: View, caller: Caller): string {
+  const { project } = caller;
+  const [{ config }, network] = [getProject(view, project), { ...bareObject('network', ''), project }];
+  const isGranted = effectiveProject(view, project, 'networks') === project && listed(config, SUBNETS_KEY).length > 0;
+  if (isRestrictedProject(config) && !isGranted)
+    return `project ${quote(project)} cannot have networks. An administrator can set features.networks and ${SUBNETS_KEY}`;
+  return mayRequest(view, caller, 'POST', network, collectionUrl(network))
+    ? ''
+    : 'you may not create networks. Ask an administrator for that right';
+}

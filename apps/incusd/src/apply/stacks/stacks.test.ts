@@ -1,0 +1,225 @@
+/** Stacks on fake drivers. `test/system/stacks.test.ts` runs Compose files in real containers. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { Fault } from '@incus/base/fault.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
+import type { Stack } from '@incus/api/server/stack.js';
+import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
+import { type Answer, DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
+import { until } from '../../../../../test/fixtures/until.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+
+const STACK = '/1.0/x-stacks/shop';
+const DATA = '/1.0/storage-pools/pool/volumes/custom/data';
+const ROOT = { type: 'disk', path: '/', pool: 'pool' };
+
+let slice: DaemonSlice;
+
+beforeEach(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+});
+afterEach(() => slice.dispose());
+
+/** A key whose change needs a restart. */
+const version = (value: string) => ({ 'limits.kernel.nofile': value });
+
+const service = (name: string, fields: Partial<ApplyObject>): Partial<ApplyObject> => ({
+  ...{ kind: 'instance', name, state: 'running', restart: true, exclusive: true },
+  ...fields,
+});
+
+const shop = (release: string, ...more: Partial<ApplyObject>[]) => ({
+  ...{ set: 'compose.shop', merge: true },
+  objects: [
+    { kind: 'volume', name: 'data', pool: 'pool' },
+    service('db', { config: version(release), devices: { data: { type: 'disk', pool: 'pool', source: 'data', path: '/data' } } }),
+    service('web', { config: { ...version(release), [`user.only-${release}`]: 'true' }, depends_on: ['db'] }),
+    ...more,
+  ],
+});
+
+const begin = (post: object): Promise<Answer> => slice.ask('POST', '/1.0/x-apply', post);
+const apply = async (post: object): Promise<string> => slice.outcome(await begin(post));
+const act = async (action: string): Promise<string> => slice.outcome(await slice.ask('POST', STACK, { action }));
+const show = (): Promise<Stack> => slice.ok('GET', STACK);
+const instance = (name: string): Promise<Instance> => slice.ok('GET', `/1.0/instances/${name}`);
+const driver = (): FakeDriver => slice.get(InstanceRuntime).driver('container') as FakeDriver;
+const table = (snapshot?: string): string =>
+  join(
+    slice.dir,
+    'storage-pools/pool',
+    ...(snapshot === undefined ? ['custom/default_data'] : ['custom-snapshots/default_data', snapshot]),
+    'table',
+  );
+const snapshotsOf = async (url: string): Promise<string[]> =>
+  (await slice.ok<string[]>('GET', `${url}/snapshots`)).map((link) => link.split('/').at(-1) ?? '');
+const releases = async (): Promise<string[]> =>
+  (await slice.ok<Instance[]>('GET', '/1.0/instances?recursion=1')).map(
+    ({ name, status, config }) => `${name} ${config['limits.kernel.nofile']} ${status}`,
+  );
+
+/** Both services run the new release, and the update waits for them. */
+const onTrial = (release: string): Promise<unknown> =>
+  until(async () => (await releases()).filter((one) => one.endsWith(`${release} Running`)).length >= 2, 20_000, 'the new release to run');
+
+describe('a stack', () => {
+  beforeEach(async () => {
+    expect(await apply(shop('100'))).toBe('');
+    writeFileSync(table(), 'orders');
+  });
+
+  test('stops and starts in the order of its dependencies, and goes down without its volumes', async () => {
+    expect(await show()).toMatchObject({ status: 'Running', services: [{ name: 'db' }, { name: 'web' }], volumes: ['pool/data'] });
+    slice.events.length = 0;
+    expect([await act('stop'), (await show()).status, await act('start')]).toEqual(['', 'Stopped', '']);
+    expect(slice.actions().flatMap((one) => /^instance-.*\/(\w+)$/.exec(one)?.[1] ?? [])).toEqual(['web', 'db', 'db', 'web']);
+    expect(await slice.outcome(await slice.ask('DELETE', STACK))).toBe('');
+    expect([await releases(), (await show()).status, readFileSync(table(), 'utf8')]).toEqual([[], 'Down', 'orders']);
+    expect(await slice.outcome(await slice.ask('DELETE', `${STACK}?volumes=true`))).toBe('');
+    expect((await slice.ask('GET', STACK)).status).toBe(404);
+    expect(slice.store.readNow((view) => view.all('SELECT * FROM applied_sets'))).toEqual([]);
+  });
+
+  test('keeps what was set by hand, and removes what it had written itself', async () => {
+    await slice.ok('PATCH', DATA, { config: { 'snapshots.schedule': '@daily' } });
+    const devices = { data: { ...(await instance('db')).devices['data'], 'limits.read': '1MB' }, spare: { type: 'none' } };
+    expect((await slice.ask('PATCH', '/1.0/instances/db', { config: { 'user.owner': 'ann' }, devices })).error).toBe('');
+    expect((await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', shop('100'))).changes).toEqual([]);
+    expect(await apply(shop('200'))).toBe('');
+    expect(await instance('db')).toMatchObject({ config: { 'user.owner': 'ann' }, devices });
+    expect(Object.keys((await instance('web')).config).filter((key) => key.startsWith('user.only'))).toEqual(['user.only-200']);
+    expect(await slice.ok('GET', DATA)).toMatchObject({ config: { 'snapshots.schedule': '@daily' } });
+  });
+
+  test('comes back whole when a service fails after an update, and keeps the damaged data as a snapshot', async () => {
+    const begun = await begin(shop('200', service('extra', {})));
+    await onTrial('200');
+    await until(() => driver().isRunning('extra'), 20_000, 'the new service');
+    writeFileSync(table(), 'damaged');
+    driver().end('web');
+    expect(await slice.outcome(begun)).toMatch(/Instance web is not running.*\nThe stack is back as it was/);
+    expect([await releases(), readFileSync(table(), 'utf8')]).toEqual([['db 100 Running', 'web 100 Running'], 'orders']);
+    const snapshots = await snapshotsOf(DATA);
+    expect([snapshots, await snapshotsOf('/1.0/instances/db')]).toEqual([[expect.stringMatching(/^rolled-back-/)], []]);
+    expect(readFileSync(table(snapshots[0]), 'utf8')).toBe('damaged');
+    expect(await show()).toMatchObject({ status: 'Running', checkpoint: null });
+  });
+
+  test('is rolled back on request, to the state before its last update only', async () => {
+    expect(await act('rollback')).toContain('no update to roll back');
+    expect(await apply(shop('200'))).toBe('');
+    writeFileSync(table(), 'more orders');
+    expect(await apply(shop('300'))).toBe('');
+    expect(await snapshotsOf(DATA)).toEqual([(await show()).checkpoint?.snapshot]);
+    writeFileSync(table(), 'damaged');
+    expect(await act('rollback')).toBe('');
+    expect([await releases(), readFileSync(table(), 'utf8')]).toEqual([['db 200 Running', 'web 200 Running'], 'more orders']);
+    expect((await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', shop('200'))).changes).toEqual([]);
+  });
+
+  test('refuses a rollback that lacks a snapshot before it stops anything', async () => {
+    expect(await apply(shop('200'))).toBe('');
+    expect(await slice.outcome(await slice.ask('DELETE', `${DATA}/snapshots/${(await show()).checkpoint?.snapshot}`))).toBe('');
+    expect(await act('rollback')).toMatch(/Cannot read snapshot before-update-.* of volume pool\/data/);
+    expect(await releases()).toEqual(['db 200 Running', 'web 200 Running']);
+  });
+
+  test('is not updated, and runs on, if a snapshot fails', async () => {
+    slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
+    expect(await apply(shop('200'))).toMatch(/^Nothing was changed.*disk full/);
+    expect(await releases()).toEqual(['db 100 Running', 'web 100 Running']);
+    for (const url of [DATA, '/1.0/instances/db', '/1.0/instances/web']) expect(await snapshotsOf(url)).toEqual([]);
+  });
+
+  test('is one version after two runs at once', async () => {
+    const begun = await Promise.all([begin(shop('200')), begin(shop('300'))]);
+    expect(await Promise.all(begun.map((one) => slice.outcome(one)))).toEqual(['', '']);
+    const release = (await instance('db')).config['limits.kernel.nofile'];
+    expect(await releases()).toEqual([`db ${release} Running`, `web ${release} Running`]);
+    expect(Object.keys((await instance('web')).config).filter((key) => key.startsWith('user.only'))).toEqual([`user.only-${release}`]);
+  });
+
+  test('is rolled back by the next daemon if its own dies during the update', async () => {
+    await begin(shop('200'));
+    await onTrial('200');
+    writeFileSync(table(), 'damaged');
+    await slice.crash();
+    slice = await DaemonSlice.start(slice.dir);
+    await until(async () => (await show()).status === 'Running', 30_000, 'the recovery');
+    expect([await releases(), readFileSync(table(), 'utf8')]).toEqual([['db 100 Running', 'web 100 Running'], 'orders']);
+  });
+
+  test('names a volume that a different instance uses before an update, and deletes no data without consent', async () => {
+    const devices = { data: (await instance('db')).devices['data'] };
+    expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: 'other', source: { type: 'none' }, devices }))).toBe('');
+    const { notes } = await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', shop('200'));
+    expect(notes).toMatchObject([{ name: 'db', message: expect.stringContaining('does not cover volume pool/data') }]);
+    const withoutWeb = { ...shop('100'), prune: true, objects: shop('100').objects.slice(0, 2) };
+    expect(await apply(withoutWeb)).toContain('The plan now deletes the data of instance web');
+    expect(await apply({ ...withoutWeb, discard: ['instance web'] })).toBe('');
+  });
+});
+
+describe('a tenant', () => {
+  let tenant: TlsClient;
+  const post = (config: object = {}) => ({
+    set: 'compose.shop',
+    objects: ['a', 'b'].map((name) => service(name, { devices: { root: ROOT }, ...config })),
+  });
+  const ask = (method: 'GET' | 'POST' | 'DELETE', url: string, body?: object): Promise<Answer> => slice.askTls(tenant, method, url, body);
+
+  beforeEach(async () => {
+    await slice.listen();
+    tenant = await slice.client('tenant');
+    await slice.ok('POST', '/1.0/projects', { name: 'own', config: { restricted: 'true' } });
+    const certificate = tenant.certificate.certificate.replace(/-----.*-----|\n/g, '');
+    await slice.ok('POST', '/1.0/certificates', { name: 'tenant', type: 'client', certificate, restricted: true, projects: ['own'] });
+  });
+
+  test('is the author of the requests of its run, which the restrictions judge', async () => {
+    const privileged = post({ config: { 'security.privileged': 'true' } });
+    expect(await slice.outcome(await ask('POST', '/1.0/x-apply?project=own', privileged))).toMatch(/^Nothing was changed.*rivileged/);
+    expect(await slice.outcome(await ask('POST', '/1.0/x-apply?project=own', post()))).toBe('');
+    const authors = slice.events.flatMap(({ lifecycle }) =>
+      lifecycle.action === 'instance-created' ? [lifecycle.requestor?.username] : [],
+    );
+    expect(authors).toEqual([tenant.certificate.fingerprint, tenant.certificate.fingerprint]);
+    expect((await ask('GET', '/1.0/x-stack-layouts/new?project=own')).metadata).toMatchObject({ own_networks: false });
+  });
+
+  test('applies documents that name its project, and takes no lock in that of the request', async () => {
+    const begun = await ask('POST', '/1.0/x-apply', { ...post({ project: 'own' }), set: 'site' });
+    expect((await ask('GET', `${begun.operation}/wait`)).metadata).toMatchObject({ status: 'Success' });
+    expect(await slice.ok('GET', '/1.0/instances?project=own')).toHaveLength(2);
+    expect(slice.store.readNow((view) => view.all('SELECT * FROM applied_sets'))).toEqual([]);
+  });
+
+  test('neither sees nor changes the stack of a different project', async () => {
+    expect(await apply(shop('100'))).toBe('');
+    expect((await ask('GET', '/1.0/x-stacks?all-projects=true')).metadata).toEqual([]);
+    const answers = [
+      await ask('GET', STACK),
+      await ask('POST', STACK, { action: 'stop' }),
+      await ask('DELETE', STACK),
+      await ask('POST', '/1.0/x-apply', shop('200')),
+    ];
+    expect(answers.filter(({ status }) => status !== 403 && status !== 404)).toEqual([]);
+  });
+
+  test('that loses its access during a run makes no further change', async () => {
+    driver().setDelay('start', 500);
+    const begun = await ask('POST', '/1.0/x-apply?project=own', post());
+    const names = (): Promise<string[]> => slice.ok('GET', '/1.0/instances?project=own');
+    await until(async () => (await names()).length > 0, 20_000, 'the first instance');
+    await slice.ok('DELETE', `/1.0/certificates/${tenant.certificate.fingerprint}`);
+    expect(await slice.outcome(begun)).toContain('revoked');
+    expect(await names()).toHaveLength(1);
+  });
+});
+
+test('a request that claims to be of a run gets nothing, also on the socket', async () => {
+  expect((await slice.ask('GET', '/1.0/instances', undefined, { 'x-incus-own-request': 'guess' })).status).toBe(403);
+});

@@ -1,0 +1,7 @@
+/** `GET /1.0/instances/{name}/x-output`: what the command of an application container has written, in all its runs. */
+export interface InstanceOutput {
+  /** At most 1 MiB. */
+  readonly text: string;
+  /** As `after` of the next request, it selects the output that follows `text`. */
+  readonly cursor: string;
+}

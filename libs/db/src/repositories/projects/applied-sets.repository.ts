@@ -1,0 +1,101 @@
+import { Fault } from '@incus/base/fault.js';
+import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
+import type { Tx, View } from '../../store/store.js';
+import { hasTable } from '../core/has-table.js';
+import { getProject } from './projects.repository.js';
+
+const SETS_MAX = 1000;
+
+/** What a set has last said about an object. It has no values, so no secrets. */
+export interface Written extends Partial<Pick<ApplyObject, 'depends_on' | 'waits_for' | 'restarts_with'>> {
+  readonly config: readonly string[];
+  /** The options of each. */
+  readonly devices: Readonly<Record<string, readonly string[]>>;
+  readonly runsOnce?: boolean;
+}
+
+/** The ID tells an object from a later one of its name. */
+export interface Kept extends ApplyName {
+  readonly id: number;
+}
+
+/** The state of a stack before an update. */
+export interface Checkpoint {
+  /** Each of `volumes` and `changed` has a snapshot of this name. */
+  readonly snapshot: string;
+  readonly createdAt: string;
+  readonly volumes: readonly Kept[];
+  readonly changed: readonly Kept[];
+  /** Names of the instances that the update creates. */
+  readonly added: readonly string[];
+  /** Names of the instances that ran. */
+  readonly running: readonly string[];
+  readonly written: Readonly<Record<string, Written>>;
+}
+
+export interface Checkpoints {
+  /** Before the last update that succeeded. */
+  readonly last?: Checkpoint | undefined;
+  /** Before the update that is under way, or was interrupted. It is stored before its first snapshot, and `isComplete` after the last. */
+  readonly open?: (Checkpoint & { readonly isComplete: boolean }) | undefined;
+}
+
+export interface AppliedSetRecord {
+  readonly id: number;
+  readonly project: string;
+  readonly name: string;
+  /** The member and the operation that have its lock. Without an operation it is free. */
+  readonly nodeId: number | null;
+  readonly operation: string;
+  /** By the link of the object. */
+  readonly written: Readonly<Record<string, Written>>;
+  readonly checkpoints: Checkpoints;
+}
+
+type JsonColumn = 'written' | 'checkpoints';
+type Row = Omit<AppliedSetRecord, JsonColumn> & Record<JsonColumn, string>;
+
+/** None while the cluster has members of release 0.2.0. */
+function select(view: View, where: string, ...values: readonly (string | number)[]): AppliedSetRecord[] {
+  if (!hasTable(view, 'applied_sets')) return [];
+  const sql = `SELECT s.id, p.name AS project, s.name, s.node_id AS nodeId, s.operation, s.written, s.checkpoints
+    FROM applied_sets s JOIN projects p ON p.id = s.project_id WHERE ${where}`;
+  return view.all<Row>(sql, ...values).map((row) => ({
+    ...row,
+    written: JSON.parse(row.written) as AppliedSetRecord['written'],
+    checkpoints: JSON.parse(row.checkpoints) as Checkpoints,
+  }));
+}
+
+export const findAppliedSet = (view: View, project: string, name: string): AppliedSetRecord | undefined =>
+  select(view, 'p.name = ? AND s.name = ?', project, name)[0];
+
+/** Without its documents, for a caller that looks often. */
+export const holderOfSet = (view: View, id: number): Pick<AppliedSetRecord, 'nodeId' | 'operation'> | undefined =>
+  view.get('SELECT node_id AS nodeId, operation FROM applied_sets WHERE id = ?', id);
+
+export const setsLockedBy = (view: View, nodeId: number): AppliedSetRecord[] => select(view, 's.node_id = ?', nodeId);
+
+/** @throws Fault `not-found` for the project, `forbidden` if it has too many sets */
+export function insertAppliedSet(tx: Tx, project: string, name: string): AppliedSetRecord {
+  const [projectId, id] = [getProject(tx, project).id, tx.nextId('applied_sets')];
+  const count = tx.get<{ count: number }>('SELECT COUNT(*) AS count FROM applied_sets WHERE project_id = ?', projectId)?.count ?? 0;
+  if (count >= SETS_MAX)
+    throw new Fault('forbidden', `A project has at most ${SETS_MAX} sets. Remove one by applying an empty file with --set and --prune`);
+  tx.run(
+    `INSERT INTO applied_sets (id, project_id, name, operation, written, checkpoints) VALUES (?, ?, ?, '', '{}', '{}')`,
+    id,
+    projectId,
+    name,
+  );
+  return { id, project, name, nodeId: null, operation: '', written: {}, checkpoints: {} };
+}
+
+export function updateAppliedSet(tx: Tx, { id, nodeId, operation, written, checkpoints }: AppliedSetRecord): void {
+  const sql = 'UPDATE applied_sets SET node_id = ?, operation = ?, written = ?, checkpoints = ? WHERE id = ?';
+  tx.run(sql, nodeId, operation, JSON.stringify(written), JSON.stringify(checkpoints), id);
+}
+
+export function deleteAppliedSet(tx: Tx, id: number): void {
+  tx.run('DELETE FROM applied_sets WHERE id = ?', id);
+}
