@@ -127,10 +127,10 @@ class Composer {
           break;
         }
         case EVENT_ID.SEQUENCE:
-          this.enter(event, { kind: 'list', at: event.start, weight: VALUE_WEIGHT, items: [] });
+          this.enter(event, { kind: 'list', at: event.start, weight: VALUE_WEIGHT, items: [], ...this.tagged(event) });
           break;
         case EVENT_ID.MAPPING:
-          this.enter(event, { kind: 'map', at: event.start, weight: VALUE_WEIGHT, entries: [] });
+          this.enter(event, { kind: 'map', at: event.start, weight: VALUE_WEIGHT, entries: [], ...this.tagged(event) });
           break;
         case EVENT_ID.ALIAS:
           this.place(this.aliased(event), documents);
@@ -148,12 +148,17 @@ class Composer {
 
   private scalar(event: ScalarEvent): YamlScalar {
     const written = getScalarValue(this.text, event);
-    const tag = event.tagStart < 0 ? '' : this.text.slice(event.tagStart, event.tagEnd);
+    const tagged = this.tagged(event);
+    const { tag = '' } = tagged;
     const text = tag === '!!binary' && this.options.binaries !== 'undecoded' ? this.binary(written, event.tagStart) : written;
     // An empty one is nowhere.
     this.lastAt = event.valueStart < 0 ? this.lastAt : event.valueStart;
     const plain = event.style === SCALAR_STYLE.PLAIN && !TEXT_TAG.test(tag);
-    return { kind: 'scalar', at: this.lastAt, weight: VALUE_WEIGHT + text.length, text, plain };
+    return { kind: 'scalar', at: this.lastAt, weight: VALUE_WEIGHT + text.length, text, plain, ...tagged };
+  }
+
+  private tagged({ tagStart, tagEnd }: { readonly tagStart: number; readonly tagEnd: number }): { readonly tag?: string } {
+    return tagStart < 0 ? {} : { tag: this.text.slice(tagStart, tagEnd) };
   }
 
   /** Base64 of a text that the writer took for something else. */

@@ -9,6 +9,8 @@ interface Placed {
   readonly at: number;
   /** What it takes to write it out, with everything that aliases repeat in it. */
   weight: number;
+  /** As written, such as `!reset`. */
+  readonly tag?: string;
 }
 
 export interface YamlScalar extends Placed {

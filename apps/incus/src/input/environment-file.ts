@@ -10,6 +10,7 @@ const NAME = /(?:export[^\S\n]+)?([^\s=:#"']+)(?:[^\S\n]*([=:])|[^\S\n]*(?:#.*)?
 const QUOTED = /[^\S\n]*(?:"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)')[^\S\n]*(?:#.*)?$/my;
 const BARE = /(?![^\S\n]*["'])[^\n]*/y;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '\\': '\\', '"': '"', $: '$' };
+const COMPOSE_ESCAPES: typeof ESCAPES = { ...ESCAPES, a: '\x07', b: '\b', f: '\f', v: '\v', $: '$$' };
 
 export const readEnvironmentFile = (file: string): [name: string, value: string][] =>
   parseEnvironment(decodeText(contentOf(file), file), file, { needsValues: false });
@@ -25,12 +26,12 @@ export const parseEnvironment = (
   options: { readonly needsValues: boolean },
 ): [name: string, value: string][] => parse(content, file, options).map(([name, value = '']) => [name, value]);
 
-type Variable = [name: string, value: string | undefined];
+export type Variable = [name: string, value: string | undefined];
 type Expand = (text: string, earlier: readonly Variable[]) => string;
 
 /** As Compose reads it: a name alone has no value, and `expand` replaces the variables in values outside single quotes. */
-export const readComposeEnvironment = (file: string, expand: Expand): Variable[] =>
-  parse(decodeText(contentOf(file), file), file, { needsValues: false, expand });
+export const parseComposeEnvironment = (content: string, file: string, expand: Expand): Variable[] =>
+  parse(content, file, { needsValues: false, expand });
 
 function parse(content: string, file: string, options: { readonly needsValues: boolean; readonly expand?: Expand }): Variable[] {
   const variables: Variable[] = [];
@@ -54,9 +55,10 @@ function parse(content: string, file: string, options: { readonly needsValues: b
   };
   const value = (name: string): string => {
     const [bare] = take(BARE) ?? [];
-    if (bare !== undefined) return expanded(bare.replace(/\s#.*/, '').trim());
+    if (bare !== undefined)
+      return expanded((options.expand === undefined ? bare.replace(/\s#.*/, '') : bare.trimStart().replace(/ #.*/, '')).trim());
     const [, double, single] = take(QUOTED) ?? fail(`the value of ${name} has no closing quote, or text after it`);
-    const escapes = options.expand === undefined ? ESCAPES : { ...ESCAPES, $: '$$' };
+    const escapes = options.expand === undefined ? ESCAPES : COMPOSE_ESCAPES;
     return single?.replaceAll("\\'", "'") ?? expanded(double!.replace(/\\(.)/g, (whole, char: string) => escapes[char] ?? whole));
   };
   for (take(IGNORED); at < text.length; take(IGNORED)) {

@@ -41,6 +41,8 @@ incus apply --export --project shop > shop.yaml
     exact: boolFlag('Also remove the keys and devices that this set has not written'),
     restart: boolFlag('Restart the instances whose changes need it'),
     set: textFlag('Name of the set (default: the name of the file or directory)'),
+    profile: listFlag('Profile of the Compose file whose services run too'),
+    'env-file': listFlag('File with the variables of the Compose file (default: .env)'),
     yes: boolFlag('Delete data without asking', 'y'),
     export: boolFlag('Print what the project has, as documents'),
   },
@@ -53,7 +55,7 @@ incus apply --export --project shop > shop.yaml
     if (name !== '') throw new Error(`Name files with -f: incus apply -f ${args[0]}`);
     await client.requireExtension(APPLY_EXTENSION);
     if (flags.export) return printRaw(await new Export(cli, client).text());
-    const { set, described } = await readInput({ cli, client, remote }, paths, flags.set);
+    const { set, described } = await readInput({ cli, client, remote }, paths, flags);
     if (set === '' && prune) throw new Error('--prune needs --set here, because the input has no single name');
     const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
     const isOnServer = await client.hasExtension(STACKS_EXTENSION);

@@ -1,11 +1,15 @@
+import { existsSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { isCompose, readCompose } from './compose/compose-file.js';
-import { composeHost } from './compose/host.js';
+import { localFiles } from './compose/local-files.js';
+import { composeServer } from './compose/server-facts.js';
 import { type Described, describedBy, type Input } from './documents.js';
 import { imageSources, type SourceOf } from './image-sources.js';
-import { nameOfPath, readDocuments } from './input-files.js';
+import { COMPOSE_FILES, readDocuments } from './input-files.js';
+import { setName } from './set-name.js';
 import { YamlValue } from './yaml-value.js';
 
 export interface Destination {
@@ -14,20 +18,40 @@ export interface Destination {
   readonly remote: string;
 }
 
-/** @param set Empty: named after the input. @throws Error that names the file and the line */
-export async function readInput({ cli, client, remote }: Destination, paths: readonly string[], set: string): Promise<Input> {
+export interface InputOptions {
+  /** Empty: named after the input. */
+  readonly set: string;
+  readonly profile?: readonly string[] | undefined;
+  readonly 'env-file'?: readonly string[] | undefined;
+}
+
+/** @throws Error that names the file and the line */
+export async function readInput({ cli, client, remote }: Destination, paths: readonly string[], options: InputOptions): Promise<Input> {
+  const { set, profile: profiles = [], 'env-file': environmentFiles = [] } = options;
   const sources = paths.flatMap(readDocuments);
   const [path = '-'] = paths.length === 1 ? paths : [];
   // As a failed export leaves it. Pruning would delete the whole set.
   if (sources.length === 0 && set === '') throw new Error('The input has no documents. To delete a whole set, name it with --set');
-  const compose = sources.find((source) => isCompose(new YamlValue(source)));
-  if (compose !== undefined) {
-    if (sources.length > 1) throw new Error(`${compose.file}: a Compose file cannot be applied together with other documents`);
-    return readCompose(compose, await composeHost(cli, client, remote), set);
+  const roots = sources.map((source) => YamlValue.of(source));
+  if (roots.some(isCompose)) {
+    roots.find((root) => root.entries().has('kind'))?.fail('a Compose file cannot be applied together with other documents');
+    const { file } = sources[0]!;
+    if (paths.length === 1 && sources.some((one) => one.file !== file) && !COMPOSE_FILES.includes(basename(file)))
+      throw new Error(
+        `${path} has several YAML files, and no compose.yaml. Name the Compose files with -f, in the order in which they override each other`,
+      );
+    const directory = resolve(existsSync(file) ? dirname(file) : '.');
+    return readCompose(
+      sources,
+      { directory, name: set, profiles, environmentFiles },
+      localFiles(),
+      await composeServer(cli, client, remote),
+    );
   }
+  if (profiles.length + environmentFiles.length > 0) throw new Error('--profile and --env-file are only for Compose files');
   const sourceOf = imageSources(cli, client, remote);
-  const described = await Promise.all(sources.map((source) => describedBy(new YamlValue(source))).map((one) => withSource(one, sourceOf)));
-  return { set: set || (path === '-' ? '' : nameOfPath(path)), described };
+  const described = await Promise.all(roots.map(describedBy).map((one) => withSource(one, sourceOf)));
+  return { set: set || (path === '-' ? '' : setName(basename(resolve(path)))), described };
 }
 
 async function withSource({ object, origin }: Described, sourceOf: SourceOf): Promise<Described> {

@@ -1,118 +1,335 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, expect, test } from '@jest/globals';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ApplyObject } from '@incus/api/server/apply.js';
-import { Seeded } from '../../../../../../test/simulation/seeded.js';
+import { stackNetworkName } from '@incus/api/server/stack.js';
 import { readDocuments } from '../input-files.js';
 import { readCompose } from './compose-file.js';
-import { type ComposeHost, splitReference } from './host.js';
-import { Variables } from './variables.js';
+import type { LoadOptions } from './load/project.js';
+import { localFiles } from './local-files.js';
+import { splitReference } from './server-facts.js';
+import type { ComposeServer } from './translate/stack.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'incus-ts-compose-'));
-afterAll(() => rmSync(directory, { recursive: true }));
+const top = mkdtempSync(join(tmpdir(), 'incus-ts-compose-'));
+const directory = join(top, 'app');
+let warnings: string[];
 
-const HOST: ComposeHost = {
-  ...{ pool: 'pool', needsOneMember: false, isLocal: true },
+beforeEach(() => {
+  rmSync(directory, { recursive: true, force: true });
+  warnings = [];
+});
+afterAll(() => rmSync(top, { recursive: true }));
+
+const SERVER: ComposeServer = {
+  ...{ project: 'default', hasStacks: true, isClustered: false, isLocal: true, sharedPools: [] },
+  profileDevices: { root: { type: 'disk', path: '/', pool: 'pool' }, lan: { type: 'nic', network: 'br0' } },
+  networks: [
+    { name: 'br0', type: 'bridge', config: {} },
+    { name: 'edge-1', type: 'mesh', config: { 'user.compose.network': 'edge_default', 'user.apply.set': 'default/compose.edge' } },
+    { name: 'other-1', type: 'mesh', config: { 'user.compose.network': 'other_default', 'user.apply.set': 'tenant/compose.other' } },
+  ],
+  layoutOf: async () => ({ own_networks: true, reason: '' }),
   sourceOf: async (alias) => ({ type: 'image', alias, certificate: '', allow_inconsistent: false }),
+  sha256: (text) => createHash('sha256').update(text).digest('hex'),
 };
+const EARLIER_SET: Partial<ComposeServer> = { layoutOf: async () => ({ own_networks: false, reason: 'An earlier release applied it' }) };
+const OLD_SERVER = { ...EARLIER_SET, hasStacks: false };
+const CLUSTER = { isClustered: true, isLocal: false };
 
-async function translated(text: string | Buffer): Promise<ApplyObject[]> {
-  writeFileSync(join(directory, 'compose.yaml'), text);
-  return (await readCompose(readDocuments(directory)[0]!, HOST, 'app')).described.map(({ object }) => object);
+function write(files: Record<string, string | Buffer>): void {
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), content, { mode: 0o644 });
+  }
 }
 
-const service = async (keys: string): Promise<ApplyObject> => (await translated(`services:\n  web: { image: web, ${keys} }`))[0]!;
+/** By their names. */
+async function translated(
+  text: string | Buffer,
+  server: Partial<ComposeServer> = {},
+  options: Partial<LoadOptions> = {},
+): Promise<Record<string, ApplyObject>> {
+  write({ 'compose.yaml': text });
+  const files = { ...localFiles(), environment: { OUTER: 'outer' }, warn: (warning: string) => void warnings.push(warning) };
+  const all = { directory, name: '', profiles: [], environmentFiles: [], ...options };
+  const { described } = await readCompose(readDocuments(directory), all, files, { ...SERVER, ...server });
+  return Object.fromEntries(described.map(({ object }) => [object.name, object]));
+}
 
-test('a file as Windows saves it, with anchors, variables and environment files, becomes volumes and instances', async () => {
-  writeFileSync(join(directory, '.env'), 'COMPOSE_TEST_TAG=1.10\r\nCOMPOSE_TEST_URL="db/${COMPOSE_TEST_TAG}"\r\n');
-  writeFileSync(join(directory, 'db.env'), "FROM_FILE='$kept'\nURL=$COMPOSE_TEST_URL\nBOTH=file\n");
+const service = async (keys: string, rest = '', server: Partial<ComposeServer> = {}): Promise<ApplyObject> =>
+  Object.values(await translated(`services:\n  web: { image: web, ${keys} }\n${rest}`, server)).at(-1)!;
+
+const environmentOf = ({ config }: ApplyObject): Record<string, string> =>
+  Object.fromEntries(Object.entries(config).flatMap(([key, value]) => (key.startsWith('environment.') ? [[key.slice(12), value]] : [])));
+
+const network = (key: string): string => stackNetworkName('default', 'app', key);
+
+describe('a file that an earlier release took', () => {
   const text = `x-limits: &limits { mem_limit: 1g }
 common: &common { <<: *limits, restart: always }
 services:
   web:
     <<: *common
     restart: unless-stopped
-    image: web:\${COMPOSE_TEST_TAG}
+    image: web:\${TAG}
     command: serve --title "a b"
     ports: [8080:80, "[::1]:53:5353/udp"]
     depends_on: { db: { condition: service_healthy } }
   db:
     image: db
+    user: 70
     env_file: db.env
     environment: [BOTH=own, PRICE=5$$]
     volumes: ["data:/var/lib/db/", "./db.env:/etc/db.env:ro"]
     healthcheck: { test: [CMD, ready, -q], interval: 1s }
 volumes: { data: }
 `.replaceAll('\n', '\r\n');
-  const [volume, web, db] = await translated(Buffer.from(`\ufeff${text}`, 'utf16le'));
-  expect(volume).toMatchObject({ kind: 'volume', name: 'app_data', pool: 'pool', exclusive: true });
-  expect(web).toMatchObject({ image: 'web:1.10', depends_on: ['db'], restart: true, exclusive: true });
-  expect(web?.config).toEqual({
-    ...{ 'boot.autorestart': 'true', 'boot.autostart.priority': '-1', 'boot.stop.priority': '1' },
-    ...{ 'limits.memory': '1024MiB', 'oci.command': "serve --title 'a b'" },
+  const asWindowsSavesIt = Buffer.from(`\ufeff${text}`, 'utf16le');
+  beforeEach(() => write({ '.env': 'TAG=1.10\r\nDB_URL="db/${TAG}"\r\n', 'db.env': "FROM_FILE='$kept'\nURL=$DB_URL\nBOTH=file\n" }));
+
+  test('gets no new key on a server without stacks', async () => {
+    const { app_data: volume, web, db } = await translated(asWindowsSavesIt, OLD_SERVER);
+    expect(volume).toMatchObject({ kind: 'volume', pool: 'pool', exclusive: true });
+    expect(web).toMatchObject({ image: 'web:1.10', depends_on: ['db'], restart: true, exclusive: true });
+    expect(web?.waits_for).toEqual({});
+    expect(web?.config).toEqual({
+      ...{ 'boot.autorestart': 'true', 'boot.autostart.priority': '-1', 'boot.stop.priority': '1' },
+      ...{ 'limits.memory': '1024MiB', 'oci.command': "serve --title 'a b'" },
+    });
+    expect(web?.devices).toEqual({
+      'tcp-8080': { type: 'proxy', listen: 'tcp:0.0.0.0:8080', connect: 'tcp:0.0.0.0:80', 'connect.nic': 'true' },
+      'udp-53': { type: 'proxy', listen: 'udp:[::1]:53', connect: 'udp:0.0.0.0:5353', 'connect.nic': 'true' },
+    });
+    expect(db?.config).toEqual({
+      ...{ 'environment.FROM_FILE': '$kept', 'environment.URL': 'db/1.10', 'environment.BOTH': 'own', 'environment.PRICE': '5$' },
+      ...{
+        'boot.autostart': 'false',
+        'healthcheck.command': '["ready","-q"]',
+        'healthcheck.interval': '1s',
+        'oci.uid': '70',
+        'oci.gid': '0',
+      },
+    });
+    expect(db?.devices).toEqual({
+      'disk-var-lib-db': { type: 'disk', pool: 'pool', source: 'app_data', path: '/var/lib/db', 'initial.copy': 'true' },
+      [`disk-etc-db-env-${SERVER.sha256('/etc/db.env').slice(0, 6)}`]: {
+        type: 'disk',
+        source: join(directory, 'db.env'),
+        path: '/etc/db.env',
+        readonly: 'true',
+        shift: 'true',
+      },
+    });
   });
-  expect(web?.devices).toEqual({
-    'tcp-8080': { type: 'proxy', listen: 'tcp:0.0.0.0:8080', connect: 'tcp:0.0.0.0:80', 'connect.nic': 'true' },
-    'udp-53': { type: 'proxy', listen: 'udp:[::1]:53', connect: 'udp:0.0.0.0:5353', 'connect.nic': 'true' },
+
+  test('keeps its instances, volumes and device names after an upgrade', async () => {
+    const names = async (server: Partial<ComposeServer>): Promise<unknown> =>
+      Object.values(await translated(`name: My.App\n${text}`, server)).map(({ name, devices }) => [name, Object.keys(devices)]);
+    expect(await names(EARLIER_SET)).toEqual(await names(OLD_SERVER));
+    expect(await names(EARLIER_SET)).toContainEqual(['My.App_data', []]);
+    expect(await names({})).toContainEqual(['myapp_data', []]);
   });
-  expect(db?.config).toEqual({
-    ...{ 'environment.FROM_FILE': '$kept', 'environment.URL': 'db/1.10', 'environment.BOTH': 'own', 'environment.PRICE': '5$' },
-    ...{ 'boot.autostart': 'false', 'healthcheck.command': '["ready","-q"]', 'healthcheck.interval': '1s' },
-  });
-  expect(Object.values(db?.devices ?? {})).toEqual([
-    { type: 'disk', pool: 'pool', source: 'app_data', path: '/var/lib/db', 'initial.copy': 'true' },
-    { type: 'disk', source: join(directory, 'db.env'), path: '/etc/db.env', readonly: 'true', shift: 'true' },
-  ]);
+
+  test.each([
+    ['hostname: a', OLD_SERVER, /hostname: not supported. The server lacks/],
+    ['restart: on-failure', OLD_SERVER, /restart: not supported. The server lacks/],
+    ['volumes: ["./missing:/data"]', OLD_SERVER, /missing does not exist/],
+    ['networks: [back]', EARLIER_SET, /networks.back: the stack cannot have networks of its own. An earlier release/],
+  ])('cannot get %s', (keys, server, message) => expect(service(keys, 'networks: { back: }', server)).rejects.toThrow(message));
 });
 
-test.each([
-  ['build: ., cap_add: [ALL]', /compose.yaml:2: services.web.build: not supported. Build.*\n.*services.web.cap_add: not supported/],
-  ['restart: on-failure', /"on-failure" is not supported/],
-  ['ports: ["80"]', /a random host port is not supported/],
-  ['volumes: [/data]', /a volume without a name/],
-  ['volumes: ["data:/data"]', /"data" is not listed/],
-  ['volumes: ["./missing:/data"]', /missing does not exist/],
-  ['user: postgres', /names are not supported/],
-  ['deploy: { replicas: 2 }', /deploy.replicas: not supported/],
-  ['depends_on: [ghost]', /there is no service "ghost"/],
-  ['image: twice', /image: this key is given twice/],
-  ['command: "${COMPOSE_TEST_NONE:?say it}"', /COMPOSE_TEST_NONE is required: say it/],
-])('%s is refused by its name', (keys, message) => expect(service(keys)).rejects.toThrow(message));
+describe('loading', () => {
+  test('an override file and an extended service are merged by the rules of each key', async () => {
+    write({
+      'base/common.yaml': `services:
+  root: { image: base, labels: [a=1, b=2], volumes: ["./d:/d", "./e:/e"], command: [one], dns: 1.1.1.1 }
+  base: { extends: root, ports: ["80:80"], logging: { driver: json-file, options: { max-file: 2 } }, cap_drop: [ALL] }`,
+      'compose.override.yaml': `services:
+  web:
+    labels: { a: !reset null }
+    volumes: ["./f:/e/"]
+    command: two
+    ports: ["80:80/tcp", "81:80"]
+    dns: [2.2.2.2, 1.1.1.1]
+    logging: { driver: local }
+    cap_add: !override [KILL]
+    user:
+  gone: !reset null`,
+    });
+    const all = await translated(
+      'services:\n  gone: { image: a }\n  web: { extends: { file: base/common.yaml, service: base }, user: me, cap_add: [CHOWN] }',
+    );
+    const { config, devices } = all['app-web']!;
+    expect(all['app-gone']).toBeUndefined();
+    expect(config).toMatchObject({
+      'user.b': '2',
+      'oci.command': 'two',
+      'oci.dns.nameservers': '1.1.1.1,2.2.2.2',
+      'oci.capabilities': 'kill',
+      'oci.user': 'me',
+    });
+    expect([config['user.a'], config['oci.log.files']]).toEqual([undefined, undefined]);
+    expect(Object.keys(devices).filter((name) => name.startsWith('tcp'))).toEqual(['tcp-80', 'tcp-81']);
+    expect([devices['disk-d']?.['source'], devices['disk-e']?.['source']]).toEqual([join(directory, 'base/d'), join(directory, 'f')]);
+  });
+
+  test('an included file has its own directory and variables, and errors name it', async () => {
+    write({ '.env': 'B=outer', 'db/.env': 'A=inner\nB=inner', 'db/db.yaml': 'services:\n  db: { image: "$A-$B", volumes: ["./d:/d"] }' });
+    expect((await translated('include: [db/db.yaml]'))['app-db']).toMatchObject({
+      image: 'inner-outer',
+      devices: { 'disk-d': { source: join(directory, 'db/d') } },
+    });
+    await expect(translated('include: [db/db.yaml]\nservices: { db: { image: mine } }')).rejects.toThrow(/db.yaml:2 defines this name too/);
+    await expect(translated('include: [compose.yaml]')).rejects.toThrow(/includes itself/);
+  });
+
+  test('a service of a profile runs only with it', async () => {
+    const text = (required: boolean): string => `services:
+  web: { image: web, depends_on: { debug: { condition: service_started, required: ${required} } } }
+  debug: { image: debug, profiles: [tools] }`;
+    expect(Object.keys(await translated(text(false)))).toEqual([network('default'), 'app-web']);
+    await expect(translated(text(true))).rejects.toThrow(/"debug" is in no active profile/);
+    expect((await translated(text(true), {}, { profiles: ['tools'] }))['app-web']?.depends_on).toEqual(['app-debug']);
+    write({ 'ci.env': 'COMPOSE_PROFILES=other,tools' });
+    expect(await translated(text(true), {}, { environmentFiles: [join(directory, 'ci.env')] })).toHaveProperty('app-debug');
+  });
+
+  test('variables come from the files in order, and values without quotes are read as Compose reads them', async () => {
+    write({ 'a.env': 'A=1\nUNSET=file\nOWN=$T\nOUTER\nNONE\nHASH= #a #b\n', 'raw.env': '# no\nRAW="$A" #x\n', 'b.env': 'B=$A\n' });
+    const web = await service(`env_file: [a.env, { path: raw.env, format: raw }, b.env, { path: none.env, required: false }],
+      environment: { UNSET: , T: True, F: 1.10, O: 010, Q: "1.10", P: "$COMPOSE_PROJECT_NAME", EMPTY: "", LINES: "a\\nb" }`);
+    expect(environmentOf(web)).toEqual({
+      A: '1',
+      B: '1',
+      OWN: 'true',
+      OUTER: 'outer',
+      HASH: '#a',
+      RAW: '"$A" #x',
+      T: 'true',
+      F: '1.1',
+      O: '8',
+      Q: '1.10',
+      P: 'app',
+    });
+    expect(web.config['oci.environment']).toBe('{"EMPTY":"","LINES":"a\\nb"}');
+  });
+});
+
+describe('translating', () => {
+  test('networks get subnets and ranges, and NICs their names and routes', async () => {
+    const all = await translated(`services:
+  my_db: { image: db, container_name: store, networks: { back: { ipv4_address: 10.9.0.5, aliases: [sql] } } }
+  web: { image: web, networks: [back, front, edge], links: ["my_db:database"], ports: ["80"] }
+  side: { image: side, network_mode: "service:web" }
+networks:
+  back: { internal: true, ipam: { config: [{ subnet: 10.9.0.0/24 }] } }
+  front: { enable_ipv6: true, ipam: { config: [{ subnet: "fd00:9::/64" }] } }
+  edge: { external: true, name: edge_default }
+  unused: { driver: macvlan }`);
+    expect(all[network('back')]?.config).toMatchObject({
+      ...{ 'ipv4.address': '10.9.0.1/24', 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.4,10.9.0.6-10.9.0.254' },
+      ...{ 'ipv4.nat': 'false', 'ipv4.routing': 'false', 'ipv6.address': 'none' },
+    });
+    expect(all[network('front')]?.config).toMatchObject({ 'ipv4.address': 'auto', 'ipv6.address': 'fd00:9::1/64', 'ipv6.nat': 'true' });
+    expect(all['app-my-db']?.devices).toMatchObject({
+      lan: { type: 'none' },
+      eth0: { 'dns.aliases': 'my_db,store,database,app-my_db-1,sql', 'ipv4.gateway': 'none' },
+    });
+    const { devices } = all['app-web']!;
+    expect(['eth0', 'eth1', 'eth2'].map((name) => [devices[name]?.['network'], devices[name]?.['ipv4.gateway']])).toEqual([
+      ['edge-1', undefined],
+      [network('front'), 'none'],
+      [network('back'), 'none'],
+    ]);
+    expect(devices['tcp-any-80']).toMatchObject({ listen: 'tcp:0.0.0.0:0', 'connect.source': 'client' });
+    expect(all['app-side']).toMatchObject({ config: { 'oci.network': 'instance:app-web' }, restarts_with: ['app-web'] });
+  });
+
+  test('a service that others wait for to complete runs once', async () => {
+    const all = await translated(`services:
+  init: { image: a }
+  web: { image: a, depends_on: { init: { condition: service_completed_successfully, restart: true } } }`);
+    expect(all['app-init']?.state).toBe('once');
+    expect(all['app-web']).toMatchObject({ state: 'running', waits_for: { 'app-init': 'completed' }, restarts_with: ['app-init'] });
+  });
+
+  test('in a cluster, services that share a volume or a host path stay together, and only those without host paths are moved', async () => {
+    const all = await translated(
+      `services:
+  a: { image: a, volumes: [/data, "/etc/localtime:/etc/localtime:ro"] }
+  b: { image: a, volumes_from: ["a:ro"] }
+  c: { image: a, volumes: ["/srv/x:/x"] }
+  d: { image: a, volumes: ["/srv/x/y:/x"] }
+  e: { image: a, volumes: ["/etc/localtime:/etc/localtime:ro"] }`,
+      CLUSTER,
+    );
+    const keys = (key: string): unknown[] => 'abcde'.split('').map((name) => all[`app-${name}`]?.config[key]);
+    expect(keys('placement.label')).toEqual(['app.app-a', 'app.app-a', 'app.app-c', 'app.app-c', undefined]);
+    expect(keys('cluster.evacuate')).toEqual(['refresh-migrate', 'refresh-migrate', undefined, undefined, 'refresh-migrate']);
+    expect(all['app-b']?.devices['disk-data']).toMatchObject({ source: 'app_a_data', readonly: 'true' });
+  });
+
+  test('a remote client sends a read-only file along, and says what to do about other relative paths', async () => {
+    write({ 'a.conf': 'a' });
+    const { config } = await service('volumes: ["./a.conf:/etc/a.conf:ro"]', '', CLUSTER);
+    expect(JSON.parse(config['oci.files']!)).toMatchObject([{ path: '/etc/a.conf', content: btoa('a') }]);
+    await expect(service('volumes: ["./a.conf:/a"]', '', CLUSTER)).rejects.toThrow(/Make the mount read-only/);
+    await expect(service('volumes: ["./data:/a"]', '', CLUSTER)).rejects.toThrow(/Use a named volume/);
+  });
+
+  test.each([
+    ['cap_add: [ALL], cap_drop: [CHOWN]', 'oci.capabilities', expect.stringMatching(/^dac_override,.*sys_admin/)],
+    ['cap_drop: [all]', 'oci.capabilities', 'none'],
+    ['restart: always, deploy: { restart_policy: { condition: on-failure, max_attempts: 3 } }', 'boot.autorestart.policy', 'on-failure:3'],
+    ['cpuset: "1"', 'limits.cpu', '1-1'],
+    ['cpu_shares: 512', 'limits.cpu.allowance', '50%'],
+    ['cpu_quota: 25000', 'limits.cpu.allowance', '25ms/100ms'],
+    ['mem_limit: 1g, memswap_limit: 3g', 'limits.memory.swap', '2048MiB'],
+    ['extra_hosts: ["a:::1", "b=[::2]"]', 'oci.hosts', 'a=::1,b=::2'],
+  ])('%s sets %s', async (keys, key, value) => expect((await service(keys)).config[key]).toEqual(value));
+
+  test.each([
+    ['build: .', /nothing is built/],
+    ['command: a && b', /it ends before "&"/],
+    ['cap_add: [SYS_MODULE]', /cannot load kernel modules/],
+    ['network_mode: host, ports: ["80:80"]', /no ports are published/],
+  ])('%s is taken with a warning', async (keys, message) => {
+    await service(keys);
+    expect(warnings).toEqual([expect.stringMatching(message)]);
+  });
+
+  test.each([
+    [
+      'pid: host, typo: 1, restart: maybe',
+      /compose.yaml:2: services.web.pid: not supported. Each.*\n.*typo: not supported.*\n.*"maybe" is not supported/,
+    ],
+    ['volumes: ["/var/run/docker.sock:/s"]', /Docker's socket/],
+    ['volumes: ["data:/data"]', /"data" is not listed/],
+    ['volumes: [{ type: bind, source: /, target: /a, volume: { subpath: b } }]', /need "type: volume"/],
+    ['networks: [back]', /"back" is not listed/],
+    ['networks: { default: { ipv4_address: 10.0.0.2 } }', /needs a subnet/],
+    ['secrets: [key]', /"key" is not listed/],
+    ['cap_add: [NET_ADMN]', /no capability "NET_ADMN"/],
+    ['deploy: { replicas: 2 }', /deploy.replicas: a service has one instance/],
+    ['depends_on: [ghost]', /there is no service "ghost"/],
+    ['extends: web', /extends itself/],
+    ['volumes_from: [web]', /takes its own volumes/],
+    ['image: twice', /image: this key is given twice/],
+    ['command: "${NONE:?say it}"', /NONE is required: say it/],
+    ['ulimits: { nofile: { soft: 1, hard: 2, typo: 3 } }', /typo/],
+  ])('%s is refused by its name', (keys, message) => expect(service(keys)).rejects.toThrow(message));
+
+  test.each([
+    ['services: { web: { build: . } }', /build: not supported without "image". Build/],
+    ['services: { a_b: { image: a }, a-b: { image: b } }', /would be named "app-a-b"/],
+    ['services: { a: { image: a } }\nnetworks: { default: { external: true, name: other_default } }', /"other_default" does not exist/],
+  ])('%s is refused', (text, message) => expect(translated(text)).rejects.toThrow(message));
+});
 
 test.each([
   ['nginx:1.27', 'docker.io', 'nginx:1.27'],
   ['library/nginx', 'docker.io', 'library/nginx'],
   ['localhost:5000/a/b:1', 'localhost:5000', 'a/b:1'],
 ])('%s is from %s', (reference, ...parts) => expect(splitReference(reference)).toEqual(parts));
-
-const variables = new Variables(new Map(Object.entries({ A: 'a', E: '' })));
-
-test('variables have the operators of Compose', () => {
-  expect(variables.expand('$A ${A}x ${E:-d} [${E-d}] ${N:-${A:+{y}}} $$A 5$ $1')).toBe('a ax d [] {y} $A 5$ $1');
-});
-
-test('any text survives with its dollar signs doubled, and otherwise expands or is refused by a message about variables', () => {
-  const random = new Seeded(1);
-  const pieces = ['$', '${', '}', '{', 'A', 'N', ':-', '?', '+', ' '];
-  const outcome = (text: string): string => {
-    try {
-      return `variables: ${variables.expand(text)}`;
-    } catch (error) {
-      return (error as Error).message;
-    }
-  };
-  for (let round = 0; round < 2000; round++) {
-    const text = Array.from({ length: random.below(10) }, () => random.pick(pieces)).join('');
-    expect(variables.expand(text.split('$').join('$$'))).toBe(text);
-    expect(outcome(text)).toMatch(/variable/);
-  }
-});
-
-test.each([
-  ['ulimits: { nofile: { soft: 1, hard: 2, typo: 3 } }', /typo/],
-  ['volumes: [{ type: bind, source: /, target: /a, volume: { subpath: b } }]', /need "type: volume"/],
-  ['volumes: [{ type: bind, source: /, target: /a, tmpfs: { size: 1m } }]', /need "type: tmpfs"/],
-])('options that would have no effect are refused: %s', async (keys, message) => {
-  await expect(service(keys)).rejects.toThrow(message);
-});

@@ -1,4 +1,4 @@
-import { quoted } from '../../../output/go-text.js';
+import { quoted } from '../../../../output/go-text.js';
 
 const NAME = /[A-Za-z_]\w*/y;
 const OPERATOR = /:?[-?+]/y;
@@ -16,6 +16,10 @@ export class Variables {
   with(more: readonly (readonly [string, string | undefined])[]): Variables {
     const set = more.flatMap(([name, value]) => (value === undefined ? [] : [[name, value] as const]));
     return new Variables(new Map([...set, ...this.values]), this.unset);
+  }
+
+  overriding(name: string, value: string): Variables {
+    return new Variables(new Map([...this.values, [name, value]]), this.unset);
   }
 
   get(name: string): string | undefined {

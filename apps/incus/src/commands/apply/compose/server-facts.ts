@@ -1,22 +1,13 @@
+import { createHash } from 'node:crypto';
 import { memoized } from '@incus/base/memoized.js';
-import type { InstanceSource } from '@incus/api/instances/instance.js';
 import type { Network } from '@incus/api/networks/network.js';
 import type { Profile } from '@incus/api/projects/profile.js';
+import { STACKS_EXTENSION, type StackLayout } from '@incus/api/server/stack.js';
+import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import { type IncusClient, path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../../cli/cli.js';
-import { ifFound } from '../../../cli/if-found.js';
 import { imageSources } from '../image-sources.js';
-
-/** What the translation of a Compose file needs to know of the server. */
-export interface ComposeHost {
-  /** The pool of the default profile's root disk. Empty: it has none. */
-  readonly pool: string;
-  /** Whether services reach each other only on the same member. */
-  readonly needsOneMember: boolean;
-  /** Whether paths of the client are paths of the server. */
-  readonly isLocal: boolean;
-  sourceOf(reference: string): Promise<InstanceSource>;
-}
+import { type ComposeServer, TOO_OLD } from './translate/stack.js';
 
 const DOCKER_HUB = 'docker.io';
 
@@ -26,16 +17,24 @@ export function splitReference(reference: string): readonly [registry: string, i
   return rest.length > 0 && (/[.:]/.test(first) || first === 'localhost') ? [first, rest.join('/')] : [DOCKER_HUB, reference];
 }
 
-export async function composeHost(cli: Cli, client: IncusClient, remote: string): Promise<ComposeHost> {
-  const devices = Object.values((await client.get<Profile>('/1.0/profiles/default')).value.devices ?? {});
-  const attached = devices.find(({ type, network }) => type === 'nic' && network)?.['network'];
-  const network = attached === undefined ? undefined : (await ifFound(client.get<Network>(path`/1.0/networks/${attached}`)))?.value;
+export async function composeServer(cli: Cli, client: IncusClient, remote: string): Promise<ComposeServer> {
+  const [hasStacks, isClustered] = [await client.hasExtension(STACKS_EXTENSION), await client.isClustered()];
+  const list = async <T>(url: string): Promise<T[]> => (await client.get<T[]>(url, { query: { recursion: 1 } })).value;
+  const [profile, networks, pools] = await Promise.all([
+    client.get<Profile>('/1.0/profiles/default'),
+    list<Network>('/1.0/networks'),
+    isClustered ? list<StoragePool>('/1.0/storage-pools') : [],
+  ]);
   const byRemote = imageSources(cli, client, remote);
-  const isClustered = await client.isClustered();
   return {
-    pool: devices.find((device) => device['type'] === 'disk' && device['path'] === '/')?.['pool'] ?? '',
-    needsOneMember: isClustered && network?.type === 'bridge',
+    ...{ project: client.project || 'default', hasStacks, isClustered },
     isLocal: client.transport.socketPath !== '' && !isClustered,
+    profileDevices: profile.value.devices ?? {},
+    networks: networks.filter(({ managed }) => managed).map(({ name, type, config }) => ({ name, type, config: config ?? {} })),
+    sharedPools: pools.filter(({ driver }) => driver === 'cephfs').map(({ name }) => name),
+    layoutOf: async (stack) =>
+      hasStacks ? (await client.get<StackLayout>(path`/1.0/x-stack-layouts/${stack}`)).value : { own_networks: false, reason: TOO_OLD },
+    sha256: (text) => createHash('sha256').update(text).digest('hex'),
     sourceOf: memoized(async (reference: string) => {
       const [registry, image] = splitReference(reference);
       const server = `https://${registry}`;

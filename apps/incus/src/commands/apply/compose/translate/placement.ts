@@ -1,0 +1,63 @@
+/** Where the services of a stack may run in a cluster. */
+import type { ApplyObject } from '@incus/api/server/apply.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { given } from './known-keys.js';
+import { shortened, type Stack } from './stack.js';
+
+export interface Placed {
+  readonly object: ApplyObject;
+  /** Its networks that do not reach across members. */
+  readonly bridges: readonly string[];
+}
+
+/** Every member has these, and no service keeps data in them. */
+const SYSTEM_PATH = /^\/(etc\/(localtime|timezone)|usr\/share\/zoneinfo(\/.*)?|(usr\/)?lib\/modules)$/;
+const HOST_DEVICE = /^(unix-.*|gpu|usb|pci|infiniband)$/;
+
+const hostPathsOf = ({ devices }: ApplyObject): string[] =>
+  Object.values(devices).flatMap(({ type, pool, source = '' }) =>
+    type === 'disk' && !pool && source.startsWith('/') && !SYSTEM_PATH.test(source) ? [source] : [],
+  );
+
+const isPinned = ({ object }: Placed): boolean =>
+  hostPathsOf(object).length > 0 || Object.values(object.devices).some(({ type = '' }) => HOST_DEVICE.test(type));
+
+/** What a service has on its member, each as a path. Two services share one if it is, or contains, one of the other. */
+function holdingsOf({ object, bridges }: Placed, { server }: Stack): string[] {
+  const volumes = Object.values(object.devices).flatMap(({ pool, source }) =>
+    pool && source && !server.sharedPools.includes(pool) ? [`volume/${pool}/${source.split('/')[0]}`] : [],
+  );
+  const paths = hostPathsOf(object).filter((path) => path !== '/');
+  const namespace = object.config['oci.network'] ?? `instance:${object.name}`;
+  return [...volumes, ...paths, ...bridges.map((name) => `bridge/${name}`), namespace].map((holding) => `${holding}/`);
+}
+
+function groupsOf(services: readonly Placed[], stack: Stack): Placed[][] {
+  const holdings = new Map(services.map((service) => [service, holdingsOf(service, stack)]));
+  const share = (a: Placed, b: Placed): boolean =>
+    holdings.get(a)!.some((one) => holdings.get(b)!.some((other) => one.startsWith(other) || other.startsWith(one)));
+  let groups: Placed[][] = [];
+  for (const service of services) {
+    const joined = groups.filter((group) => group.some((other) => share(service, other)));
+    groups = [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), service]];
+  }
+  return groups;
+}
+
+/** The keys for each instance, by its name. */
+export function placementKeys(services: readonly Placed[], stack: Stack): ReadonlyMap<string, ConfigMap> {
+  if (!stack.server.isClustered) return new Map();
+  const entries = groupsOf(services, stack).flatMap((group) => {
+    const isOnBridge = group.some(({ bridges }) => bridges.length > 0);
+    const names = group.map(({ object }) => object.name).sort();
+    const label = isOnBridge ? stack.name : group.length > 1 ? `${stack.name}.${names[0]}` : undefined;
+    const config = given({
+      ...(label === undefined
+        ? {}
+        : { 'placement.label': shortened(stack, label), 'placement.policy': 'together', 'placement.enforcement': 'required' }),
+      'cluster.evacuate': stack.server.hasStacks && !group.some(isPinned) && 'refresh-migrate',
+    });
+    return names.map((name) => [name, config] as const);
+  });
+  return new Map(entries);
+}
