@@ -35,7 +35,7 @@ const orders = {
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
   'apps/incusd/src/identity': 'groups oidc openfga tokens browser',
   'apps/incusd/src/instances': `core oci id-maps devices admission spec placement guest health-checks listing ports lifecycle update
-    create rebuild exports snapshots in-place migration startup recover logs access console exec files metadata nbd disk-views nvram
+    create logs rebuild exports snapshots in-place migration startup recover access console exec files metadata nbd disk-views nvram
     debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations mesh listeners reconcile ovn address-sets acls forwards load-balancers peers

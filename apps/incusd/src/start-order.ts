@@ -44,6 +44,8 @@ import { ExportRecovery } from './storage/exports/export-recovery.js';
 import { ExportSweeper } from './storage/exports/export-sweeper.js';
 import { InstanceExportKind } from './instances/exports/instance-export-kind.js';
 import { HealthMonitor } from './instances/health-checks/health-monitor.js';
+import { InstanceOutputs } from './instances/logs/instance-outputs.js';
+import { PolicyRestarts } from './instances/lifecycle/policy-restarts.js';
 import { LogTrimmer } from './instances/logs/log-trimmer.js';
 import { UnhealthyRestarts } from './instances/lifecycle/unhealthy-restarts.js';
 import { InstanceAutostart } from './instances/startup/instance-autostart.js';
@@ -288,6 +290,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => warnings.start() },
     nest.get(DiskWatch),
     nest.get(LogTrimmer),
+    nest.get(InstanceOutputs),
     nest.get(UsageSweeper),
     nest.get(UsageRecorder),
 
@@ -326,6 +329,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       },
     },
     nest.get(UnhealthyRestarts),
+    { stop: () => nest.get(PolicyRestarts).stop() },
     nest.get(BackupScheduler),
     nest.get(HealingService),
     nest.get(SilentPools),

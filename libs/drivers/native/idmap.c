@@ -38,7 +38,7 @@ static void write_map(pid_t pid, const char *kind, const char *map)
 }
 
 /* A user namespace lives as long as somebody holds it: the process that made it may go. */
-static int new_userns(const char *uids, const char *gids)
+int new_userns(const char *uids, const char *gids)
 {
 	char path[64], byte;
 	int ready[2], userns;

@@ -3,7 +3,8 @@
  *
  * It reads ORDER_PATH: two bytes that say whether the daemon and the network are ready (see ORDER_STARTED), then fields that end
  * with NUL:
- *   UID GID GROUPS CWD STOP-SIGNAL ROLE COUNT VARIABLE... ARGUMENT...
+ *   UID GID GROUPS CWD STOP-SIGNAL ROLE CAPABILITIES OPTIONS COUNT VARIABLE... ARGUMENT...
+ * CAPABILITIES is the bounding set as a number, or -1 for all. OPTIONS has "n" for no new privileges, "r" for a read-only root.
  * GROUPS is a list with commas, COUNT the number of variables. With the ROLE "init" the command replaces this process. Otherwise it
  * becomes a child: this process reaps orphans, passes signals on, turns a request to halt into STOP-SIGNAL, and ends with the child.
  */
@@ -11,14 +12,18 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <linux/capability.h>
+#include <linux/mount.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -44,7 +49,8 @@ struct order {
 	size_t group_count;
 	char *cwd, **command;
 	int stop_signal;
-	bool is_init;
+	uint64_t capabilities;
+	bool is_init, no_new_privileges, is_readonly;
 };
 
 long long uptime_ms(void)
@@ -74,7 +80,7 @@ static void read_order(int fd, struct order *order)
 	size_t count, variables;
 	char **fields = read_fields(fd, &count);
 
-	if (count < 8 || (variables = (size_t)number_of(fields[6], "variables")) > count - 8)
+	if (count < 10 || (variables = (size_t)number_of(fields[8], "variables")) > count - 10)
 		fail("the container has no command");
 	order->uid = (uid_t)number_of(fields[0], "user");
 	order->gid = (gid_t)number_of(fields[1], "group");
@@ -83,9 +89,12 @@ static void read_order(int fd, struct order *order)
 	order->cwd = fields[3];
 	order->stop_signal = (int)number_of(fields[4], "signal");
 	order->is_init = strcmp(fields[5], "init") == 0;
+	order->capabilities = (uint64_t)strtoll(fields[6], NULL, 10);
+	order->no_new_privileges = strchr(fields[7], 'n') != NULL;
+	order->is_readonly = strchr(fields[7], 'r') != NULL;
 	for (size_t i = 0; i < variables; i++)
-		putenv(fields[7 + i]);
-	order->command = fields + 7 + variables;
+		putenv(fields[9 + i]);
+	order->command = fields + 9 + variables;
 }
 
 /* Returns 0 if none came in time. */
@@ -120,25 +129,58 @@ static void wait_until_ready(int fd, int signals, const struct order *order)
 }
 
 /* As Docker does, a missing working directory is created. */
-static void enter(char *path)
+static int enter(char *path)
 {
+	umask(022);
 	if (chdir(path) == 0)
-		return;
+		return 0;
 	for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
 		*slash = '\0';
 		mkdir(path, 0755);
 		*slash = '/';
 	}
-	if ((mkdir(path, 0755) < 0 && errno != EEXIST) || chdir(path) < 0)
-		fail("Cannot enter the working directory \"%s\"", path);
+	return mkdir(path, 0755) < 0 && errno != EEXIST ? -1 : chdir(path);
+}
+
+/* Restricts this process too, because further commands get what it has: see confine.c. */
+static void confine(const struct order *order)
+{
+	struct mount_attr readonly = { .attr_set = MOUNT_ATTR_RDONLY };
+
+	/* LXC could do it only before it creates the mount points. The command reports a directory that it cannot enter. */
+	if (order->is_readonly) {
+		enter(order->cwd);
+		if (syscall(SYS_mount_setattr, AT_FDCWD, "/", 0, &readonly, sizeof(readonly)) < 0)
+			fail("Cannot make the root file system read-only");
+	}
+	for (int capability = 0; prctl(PR_CAPBSET_READ, capability) >= 0; capability++) {
+		if ((order->capabilities >> capability & 1) == 0 && prctl(PR_CAPBSET_DROP, capability) < 0)
+			fail("Cannot drop capability %d", capability);
+	}
+	if (order->no_new_privileges && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
+		fail("Cannot forbid new privileges");
+}
+
+/* A command that may trace this process must not gain capabilities by that. Passing signals on needs CAP_KILL. */
+static void keep_only(uint64_t capabilities)
+{
+	struct __user_cap_header_struct header = { .version = _LINUX_CAPABILITY_VERSION_3 };
+	struct __user_cap_data_struct sets[2];
+
+	if (syscall(SYS_capget, &header, sets) < 0)
+		fail("Cannot read capabilities");
+	for (int half = 0; half < 2; half++)
+		sets[half].effective = sets[half].permitted &= (uint32_t)((capabilities | 1U << CAP_KILL) >> 32 * half);
+	if (syscall(SYS_capset, &header, sets) < 0)
+		fail("Cannot drop capabilities");
 }
 
 static void __attribute__((noreturn)) run_command(const struct order *order)
 {
 	sigset_t none;
 
-	umask(022);
-	enter(order->cwd);
+	if (enter(order->cwd) < 0)
+		fail("Cannot enter the working directory \"%s\"", order->cwd);
 	/* Programs reopen their output as /dev/stdout. */
 	if (order->uid != 0 && isatty(STDOUT_FILENO) && fchown(STDOUT_FILENO, order->uid, (gid_t)-1) < 0)
 		complain("Cannot give the console to user %u: %s", order->uid, strerror(errno));
@@ -183,22 +225,33 @@ int command_init(int argc, char **argv)
 	if (signals < 0 || fd < 0)
 		fail("open " ORDER_PATH);
 	read_order(fd, &order);
+	confine(&order);
 	wait_until_ready(fd, signals, &order);
 	close(fd);
 	if (order.is_init)
 		run_command(&order);
 
 	long long earliest_end = uptime_ms() + LIFE_MS_MIN;
-	pid_t child = fork();
+	int gate[2];
+	pid_t child = pipe2(gate, O_CLOEXEC) < 0 ? -1 : fork();
 
 	if (child < 0)
 		fail("Cannot run \"%s\"", order.command[0]);
 	if (child == 0) {
+		char none;
+
+		/* The parent closes the pipe when it has dropped its capabilities. */
+		close(gate[1]);
+		if (read(gate[0], &none, 1) < 0)
+			fail("Cannot run \"%s\"", order.command[0]);
 		/* The console becomes its terminal, so that Ctrl-C works there. */
 		if (setsid() >= 0)
 			ioctl(STDIN_FILENO, TIOCSCTTY, 0);
 		run_command(&order);
 	}
+	keep_only(order.capabilities);
+	close(gate[0]);
+	close(gate[1]);
 	int status = supervise(child, signals, &order, &is_halting);
 
 	if (status != 0 && !is_halting)

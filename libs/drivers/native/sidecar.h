@@ -106,6 +106,9 @@ const char *confinement_seccomp(const struct confinement *confinement);
 /* sandbox.c: gives a tree to a user, its top last. It follows no link and stays in one file system. Returns -1 on failure. */
 int own_tree(const char *path, uid_t uid, gid_t gid);
 
+/* idmap.c: a user namespace with these maps, as in /proc/PID/uid_map, or fail(). */
+int new_userns(const char *uids, const char *gids);
+
 /* sandbox-filter.c */
 struct allowed_calls {
 	bool network, unix_sockets, special_files, ioctls;

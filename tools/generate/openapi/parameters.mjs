@@ -40,6 +40,8 @@ const QUERY = {
   'x-force': [flag, 'Kills the instance first, if it runs.'],
   'x-audit?after': [integer, 'Only the entries after this ID.'],
   'x-audit?before': [integer, 'Only the entries before this ID.'],
+  'x-output?after': [text, 'The `cursor` of an earlier reply, or 0 for the oldest output. Default: the newest MiB.'],
+  'x-output?tail': [integer, 'Only that many lines at the end.'],
   'x-operations?before': [text, 'Only the operations that ended before this time, in RFC 3339.'],
 };
 

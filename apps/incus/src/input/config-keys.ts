@@ -1,7 +1,7 @@
 /** Instance options known at 6.0.4, by their first part. A column may show any of them, set or not. */
 const KNOWN: Readonly<Record<string, string>> = {
   agent: 'nic_config',
-  boot: 'autorestart autostart autostart.delay autostart.priority host_shutdown_action host_shutdown_timeout stop.priority',
+  boot: 'autorestart autorestart.policy autostart autostart.delay autostart.priority host_shutdown_action host_shutdown_timeout stop.priority',
   'cloud-init': 'network-config user-data vendor-data',
   cluster: 'evacuate',
   healthcheck: 'command disabled http interval restart retries start_period tcp timeout',
@@ -16,7 +16,7 @@ const KNOWN: Readonly<Record<string, string>> = {
     'agent.metrics csm guestapi guestapi.images idmap.base idmap.isolated idmap.size iommu nesting privileged protection.delete protection.shift protection.start secureboot sev sev.policy.es sev.session.data sev.session.dh syscalls.allow syscalls.blacklist syscalls.blacklist_compat syscalls.blacklist_default syscalls.deny syscalls.deny_compat syscalls.deny_default syscalls.intercept.bpf syscalls.intercept.bpf.devices syscalls.intercept.mknod syscalls.intercept.mount syscalls.intercept.mount.allowed syscalls.intercept.mount.fuse syscalls.intercept.mount.shift syscalls.intercept.sched_setscheduler syscalls.intercept.setxattr syscalls.intercept.sysinfo syscalls.whitelist',
   snapshots: 'expiry pattern schedule schedule.stopped',
   volatile:
-    'apply_nvram apply_template base_image cloud-init.instance-id cluster.group cpu.nodes evacuate.origin idmap.base idmap.current idmap.next last_state.idmap last_state.power last_state.ready rebalance.last_move uuid uuid.generation vm.definition vsock_id',
+    'apply_nvram apply_template base_image cloud-init.instance-id cluster.group cpu.nodes evacuate.origin idmap.base idmap.current idmap.next last_state.exit_status last_state.idmap last_state.power last_state.ready rebalance.last_move uuid uuid.generation vm.definition vsock_id',
 };
 
 const FREE_PREFIXES = [

@@ -151,6 +151,7 @@ function ofInstance(path: readonly string[], reads: boolean, isList: boolean): E
     case 'exec':
       return 'can_exec';
     case 'console':
+    case 'x-output':
       return 'can_access_console';
     case 'logs':
       // Recorded output of commands is for those who may run them.

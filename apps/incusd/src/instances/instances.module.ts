@@ -39,6 +39,7 @@ import { ExecController } from './exec/exec.controller.js';
 import { ExecService } from './exec/exec.service.js';
 import { BackendReporter } from './health-checks/backend-reporter.js';
 import { HealthMonitor } from './health-checks/health-monitor.js';
+import { PolicyRestarts } from './lifecycle/policy-restarts.js';
 import { StartRetries } from './lifecycle/start-retries.js';
 import { UnhealthyRestarts } from './lifecycle/unhealthy-restarts.js';
 import { InstanceFilesController } from './files/instance-files.controller.js';
@@ -99,6 +100,8 @@ import { InstancesController } from './instances.controller.js';
 import { InstancesService } from './listing/instances.service.js';
 import { LogTrimmer } from './logs/log-trimmer.js';
 import { InstanceLogs } from './logs/instance-logs.js';
+import { InstanceOutputs } from './logs/instance-outputs.js';
+import { OutputController } from './logs/output.controller.js';
 import { LogsController } from './logs/logs.controller.js';
 import { InstanceMoves } from './migration/move/instance-moves.service.js';
 import { InstanceRelocator } from './migration/move/instance-relocator.js';
@@ -203,6 +206,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     NvramController,
     InstanceFilesController,
     LogsController,
+    OutputController,
     InstanceSnapshotsController,
     InstanceExportsController,
     InstanceMetadataController,
@@ -239,6 +243,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     HealthMonitor,
     BackendReporter,
     StartRetries,
+    PolicyRestarts,
     UnhealthyRestarts,
     IdMaps,
     InstanceExportKind,
@@ -258,6 +263,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     NewInstanceWriter,
     InstanceLogs,
     LogTrimmer,
+    InstanceOutputs,
     InstanceMetadataService,
     InstanceMoves,
     InstanceRelocator,

@@ -9,7 +9,7 @@ import { STOCK_VOLATILE_KEYS } from './instance-config-keys.js';
  */
 export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'boot.autorestart': [
-    'Restarts the instance when it exits unexpectedly, at most ten times a minute. A VM that its guest powers off stays stopped.',
+    'Restarts the instance when it exits unexpectedly, at most ten times a minute unless it has a policy. A VM that its guest powers off stays stopped.',
     '`false`',
   ],
   'boot.autorestart.policy': [

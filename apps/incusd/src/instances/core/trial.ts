@@ -13,6 +13,8 @@ const KEYS_OF_FILES = ['volatile.apply_template', 'volatile.last_state.idmap', A
 export class Trial {
   /** How the guest last ended by itself. */
   endedBy: StopTarget | undefined;
+  /** The last lines of an application container that has failed. */
+  lastOutput = '';
 
   /** @param changes An empty value removes the key. @param devices Replace the instance's own. */
   constructor(

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import { instanceEnvironment } from '@incus/api/instances/instance-config.js';
 import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
 import { isCut, makeRoom } from '@incus/drivers/instance/recorded-output.js';
 import type { ExecRequest, ExecSession } from '@incus/drivers/instance/sessions.js';
@@ -19,7 +18,7 @@ import { InstanceLogs } from '../logs/instance-logs.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { resourcesOf } from '../core/instance-resources.js';
-import { runningImageEnvironment } from '../oci/image-environment.js';
+import { runningEnvironment } from '../oci/running-application.js';
 
 interface Recording {
   readonly stdout: string;
@@ -142,7 +141,7 @@ export class ExecService {
   }
 
   private async requestOf(instance: InstanceRecord, post: InstanceExecPost): Promise<ExecRequest> {
-    const configured = { ...(await runningImageEnvironment(this.specs.known(instance))), ...instanceEnvironment(instance.expandedConfig) };
+    const configured = await runningEnvironment(this.specs.known(instance), instance.expandedConfig);
     const environment: Record<string, string> = { ...configured, ...post.environment };
     environment['PATH'] ??= '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
     if (post.user === 0) {
@@ -157,7 +156,7 @@ export class ExecService {
       environment: Object.fromEntries(Object.entries(environment).sort(([a], [b]) => (a < b ? -1 : 1))),
       user: post.user,
       group: post.group,
-      cwd: post.cwd !== '' ? post.cwd : (environment['HOME'] ?? '/'),
+      cwd: post.cwd || instance.expandedConfig['oci.cwd'] || (environment['HOME'] ?? '/'),
       terminal: post.interactive ? { width: post.width, height: post.height } : undefined,
     };
   }

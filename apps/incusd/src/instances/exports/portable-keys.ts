@@ -3,6 +3,7 @@
  * them in one `image.*` key, which every server accepts.
  */
 import { IMAGE_CONFIG_KEY, parseImageConfig } from '@incus/api/instances/oci-config.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 
 interface Configured {
@@ -11,10 +12,11 @@ interface Configured {
 
 const FOLDED_KEY = 'image.x_keys';
 
-const isFolded = ([key]: readonly [string, string]): boolean => key === IMAGE_CONFIG_KEY || key.startsWith('healthcheck.');
+const isFolded = ([key]: readonly [string, string]): boolean =>
+  key === IMAGE_CONFIG_KEY || key === EXIT_STATUS_KEY || key.startsWith('healthcheck.');
 
 export function foldKeys(config: ConfigMap): ConfigMap {
-  if (config[IMAGE_CONFIG_KEY] === undefined) return config;
+  if (config[IMAGE_CONFIG_KEY] === undefined && config[EXIT_STATUS_KEY] === undefined) return config;
   const entries = Object.entries(config);
   const folded = JSON.stringify(Object.fromEntries(entries.filter(isFolded)));
   return { ...Object.fromEntries(entries.filter((entry) => !isFolded(entry))), [FOLDED_KEY]: folded };

@@ -1,10 +1,9 @@
 import { messageOf } from '@incus/base/fault.js';
 import type { HealthProbe } from '@incus/api/instances/health-check.js';
-import { instanceEnvironment } from '@incus/api/instances/instance-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { boundedOutcome, COMMAND_OUTPUT_BYTES_MAX } from './bounded-command.js';
 import { askPort, type RunningGuest } from './port-reply.js';
-import { runningImageEnvironment } from '../oci/image-environment.js';
+import { runningEnvironment, runningUser } from '../oci/running-application.js';
 
 export interface ProbedGuest extends RunningGuest {
   /** With its profiles. */
@@ -43,13 +42,13 @@ export async function runProbes(guest: ProbedGuest, probes: readonly HealthProbe
 /** As in Docker, the command of an application container runs as its user, in its working directory. */
 async function runCommand(guest: ProbedGuest, command: readonly string[], signal: AbortSignal): Promise<ProbeResult> {
   const { driver, spec, handle, config } = guest;
-  const user = Number(config['oci.uid'] || 0);
+  const { uid: user, gid: group, home } = await runningUser(spec, config);
   const defaults = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', HOME: user === 0 ? '/root' : '/' };
   const session = await driver.exec(spec, handle, {
     command,
-    environment: { ...defaults, ...(await runningImageEnvironment(spec)), ...instanceEnvironment(config) },
+    environment: { ...defaults, ...(await runningEnvironment(spec, config, home)) },
     user,
-    group: Number(config['oci.gid'] || 0),
+    group,
     cwd: config['oci.cwd'] || '/',
     terminal: undefined,
   });

@@ -8,6 +8,7 @@ import type { Operation } from '../../operations/operation.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { InstancePowerService } from './instance-power.service.js';
+import { PolicyRestarts } from './policy-restarts.js';
 import { actionOf } from './power-actions.js';
 import { PowerOperations } from './power-operations.service.js';
 import { RemotePower } from './remote-power.js';
@@ -21,6 +22,7 @@ export class BulkPower {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
     @Inject(RemotePower) private readonly remote: RemotePower,
+    @Inject(PolicyRestarts) private readonly policies: PolicyRestarts,
   ) {}
 
   /** `PUT /1.0/instances`: changes the instances in parallel, skips those in the wanted state, and reports all failures together. */
@@ -47,7 +49,7 @@ export class BulkPower {
         return !isRunning;
       case 'stop':
       case 'restart':
-        return isRunning;
+        return isRunning || this.policies.isWaiting(id);
       case 'freeze':
         return isRunning && !this.runtime.isFrozen(id);
       case 'unfreeze':

@@ -11,8 +11,10 @@ import { InstanceFreezeService } from './instance-freeze.service.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { InstanceStartService } from './instance-start.service.js';
 import { InstanceStopService } from './instance-stop.service.js';
+import { PolicyRestarts } from './policy-restarts.js';
 import { actionOf, isDoneByKill, timeoutMsOf, waitsForGuest } from './power-actions.js';
 import { PowerQueue, type QueueOptions } from './power-queue.js';
+import { StopRecords } from './stop-records.js';
 
 /** Applies a power action to an instance: waits for the lock, then calls the service for that action. */
 @Injectable()
@@ -25,6 +27,8 @@ export class InstancePowerService {
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Inject(InstanceRestartService) private readonly restarts: InstanceRestartService,
     @Inject(InstanceFreezeService) private readonly freezer: InstanceFreezeService,
+    @Inject(PolicyRestarts) private readonly policies: PolicyRestarts,
+    @Inject(StopRecords) private readonly records: StopRecords,
   ) {}
 
   async apply(caller: Caller | undefined, given: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
@@ -42,17 +46,22 @@ export class InstancePowerService {
       // Checked before the read, because the kill has deleted an ephemeral instance.
       if (isDoneByKill(action, interrupted, wasRunning)) return;
       const instance = await this.queue.current(given);
+      const isWaiting = this.policies.isWaiting(instance.id);
       switch (action) {
         case 'start':
           // A request names its instance, and a rename may have come first.
           if (caller !== undefined && instance.name !== given.name) throw notFound('Instance not found');
-          return this.starts.start(caller, instance, signal, { isStateful: put.stateful });
+          await this.starts.start(caller, instance, signal, { isStateful: put.stateful });
+          return this.policies.resetCount(instance.id);
         case 'stop':
-          if (!this.runtime.isRunning(instance.id)) throw alreadyStopped();
-          return put.stateful ? this.stops.stopStateful(caller, instance, signal) : this.stops.stop(caller, instance, how);
+          if (isWaiting) await this.records.record(instance, options.record);
+          else if (!this.runtime.isRunning(instance.id)) throw alreadyStopped();
+          else await (put.stateful ? this.stops.stopStateful(caller, instance, signal) : this.stops.stop(caller, instance, how));
+          return this.policies.forget(instance.id);
         case 'restart':
-          if (!wasRunning && interrupted === undefined) throw alreadyStopped();
-          return this.restarts.restart(caller, instance, how);
+          if (!wasRunning && !isWaiting && interrupted === undefined) throw alreadyStopped();
+          await this.restarts.restart(caller, instance, how);
+          return this.policies.resetCount(instance.id);
         case 'freeze':
           return this.freezer.freeze(caller, instance);
         case 'unfreeze':

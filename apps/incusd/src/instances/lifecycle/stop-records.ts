@@ -1,8 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { faultFrom } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../store.port.js';
@@ -25,6 +27,8 @@ export interface StopRecord {
   readonly keepsEphemeral?: boolean;
   /** The instance is deleted next, so the stop must not fail for its unwritten data. */
   readonly isDoomed?: boolean;
+  /** Of the command of an application container that has ended by itself. */
+  readonly exitStatus?: number | undefined;
 }
 
 /** Cleans up after a guest has ended: the host's resources first, then the database. */
@@ -37,6 +41,7 @@ export class StopRecords {
     @EphemeralRemover private readonly ephemeral: EphemeralRemover,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   /** Frees what the guest held on the host. The database still says that it runs. */
@@ -63,6 +68,7 @@ export class StopRecords {
       patchInstanceConfig(tx, instance.id, {
         'volatile.last_state.power': how.startsAgain === true ? 'RUNNING' : 'STOPPED',
         [READY_KEY]: 'false',
+        [EXIT_STATUS_KEY]: how.exitStatus !== undefined && this.peers.gate.has('exitStatus') ? String(how.exitStatus) : '',
         ...deviceKeysAfterStop(instance.expandedDevices),
       });
       tx.emit(event);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { ifPresent, isMissing } from '@incus/drivers/host/files/if-present.js';
+import { OUTPUT_DIRECTORY } from '@incus/drivers/instance/lxc/output-log.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -71,8 +72,10 @@ export class LogTrimmer {
   }
 
   private async trimIn(folder: string, pattern: RegExp): Promise<void> {
-    for (const name of namesIn(folder)) {
-      if (!pattern.test(name)) continue;
+    const names = namesIn(folder);
+    for (const name of names) {
+      // The console log of an application container is a part of its output log, which has its own limits.
+      if (!pattern.test(name) || (name === 'console.log' && names.includes(OUTPUT_DIRECTORY))) continue;
       await trim(join(folder, name)).catch((error: unknown) => this.log.error({ err: error, folder, name }, 'could not trim a log'));
     }
   }

@@ -1,7 +1,6 @@
-import { IMAGE_CONFIG_KEY, isApplication } from '@incus/api/instances/oci-config.js';
+import { IMAGE_CONFIG_KEY } from '@incus/api/instances/oci-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { type RuntimeConfig, runtimeConfigOfVolume } from '@incus/drivers/image/packing/runtime-config.js';
-import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { RuntimeConfig } from '@incus/drivers/image/packing/runtime-config.js';
 import { fitsKey } from './image-keys.js';
 
 /**
@@ -10,9 +9,3 @@ import { fitsKey } from './image-keys.js';
  */
 export const imageEnvironment = (config: ConfigMap, { environment }: RuntimeConfig): Record<string, string> =>
   Object.fromEntries(Object.entries(environment).filter((variable) => !config[IMAGE_CONFIG_KEY] || !fitsKey(variable)));
-
-/** As {@link imageEnvironment}, for a command in a running instance. Empty unless that is an application container. */
-export async function runningImageEnvironment({ config, volumePath }: InstanceSpec): Promise<Record<string, string>> {
-  const image = isApplication(config) ? await runtimeConfigOfVolume(volumePath) : undefined;
-  return image === undefined ? {} : imageEnvironment(config, image);
-}

@@ -34,24 +34,31 @@ export class RunningRebuild {
     refuseProtectedStart(plan.instance);
     return this.writer.withNewContent(plan, files, signal, async (replace) => {
       signal.throwIfAborted();
+      const trial = new Trial(configChanges(plan.instance.config, plan.after.config), plan.after.devices);
       try {
-        await this.exchange(caller, plan, replace, signal);
+        await this.exchange(caller, plan, trial, replace, signal);
       } catch (error) {
         // With the wrong files in place, a start could do harm.
         if (error instanceof Fault && error.detail['leftBehind'] !== undefined) throw error;
         const resumed = this.runs.resume(caller, plan.instance);
         const reported = await afterRestart(error, resumed);
         if (reported !== error || this.isCommitted(plan)) throw reported;
-        throw new Fault('internal', `${publicMessageOf(error)}. The previous version runs again`, EVERYDAY, { cause: error });
+        const output = trial.lastOutput && `. Last output of the new version:\n${trial.lastOutput.replace(/^/gm, '  ')}`;
+        throw new Fault('internal', `${publicMessageOf(error)}. The previous version runs again${output}`, EVERYDAY, { cause: error });
       }
       // It may have ended during the commit.
       await this.runs.resume(caller, plan.instance);
     });
   }
 
-  private async exchange(caller: Caller, plan: RebuildPlan, replace: () => Promise<void>, signal: AbortSignal): Promise<void> {
+  private async exchange(
+    caller: Caller,
+    plan: RebuildPlan,
+    trial: Trial,
+    replace: () => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { instance, after, volume } = plan;
-    const trial = new Trial(configChanges(instance.config, after.config), after.devices);
     const records = [{ kind: 'instance-update', volume, generation: after.config[GENERATION] ?? '' }] as const;
     const attempt = (undo: Undo): Promise<void> => {
       undo.add('stop the new version', () => this.runs.stop(instance).finally(() => this.runs.end(instance)));

@@ -1,4 +1,6 @@
+import { stripVTControlCharacters } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
+import { isApplication } from '@incus/api/instances/oci-config.js';
 import { EVERYDAY, Fault, faultFrom } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../access/caller.js';
@@ -6,6 +8,7 @@ import { clock } from '../../clock.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import type { Trial } from '../core/trial.js';
 import { HealthMonitor } from '../health-checks/health-monitor.js';
+import { InstanceOutputs } from '../logs/instance-outputs.js';
 import { InstanceRestartService } from '../lifecycle/instance-restart.service.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { hostShutdownMs } from '../lifecycle/power-actions.js';
@@ -14,6 +17,8 @@ import { PowerMachine } from '../lifecycle/power-machine.js';
 const LOOK_MS = 50;
 /** A VM with cloud-init reboots once at its first start. */
 const REBOOTS_MAX = 3;
+const QUOTED_LINES = 10;
+const QUOTED_LENGTH_MAX = 2000;
 
 const failure = (message: string): Fault => new Fault('internal', message, EVERYDAY);
 
@@ -32,6 +37,7 @@ export class TrialRuns {
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Inject(InstanceRestartService) private readonly restarts: InstanceRestartService,
     @Inject(HealthMonitor) private readonly health: HealthMonitor,
+    @Inject(InstanceOutputs) private readonly outputs: InstanceOutputs,
   ) {}
 
   /** Also the new version gets a clean shutdown: it may have written to volumes that the old one needs. */
@@ -45,6 +51,22 @@ export class TrialRuns {
    * @throws Fault that says why it does not
    */
   async attempt(caller: Caller, instance: InstanceRecord, trial: Trial, signal: AbortSignal): Promise<void> {
+    const updated = trial.applyTo(instance);
+    if (!isApplication(updated.config)) return this.boot(caller, instance, trial, signal);
+    const after = Number(this.outputs.read(updated, { tail: 0 }).cursor);
+    try {
+      await this.boot(caller, instance, trial, signal);
+    } catch (error) {
+      const { text } = this.outputs.read(updated, { after, tail: QUOTED_LINES });
+      // The guest's text is shown on a terminal.
+      trial.lastOutput = stripVTControlCharacters(text.slice(-QUOTED_LENGTH_MAX))
+        .replace(/[^\P{Cc}\n\t]/gu, '')
+        .trim();
+      throw error;
+    }
+  }
+
+  private async boot(caller: Caller, instance: InstanceRecord, trial: Trial, signal: AbortSignal): Promise<void> {
     const { id } = instance;
     this.runtime.trials.set(id, trial);
     for (let boots = 0; boots <= REBOOTS_MAX; boots++) {

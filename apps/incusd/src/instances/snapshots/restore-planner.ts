@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
@@ -98,7 +99,7 @@ export class RestorePlanner {
 }
 
 /** Keys about the current state. A restore keeps them as they are. */
-const CURRENT_STATE_KEYS = ['volatile.last_state.power', READY_KEY, ORIGIN_KEY, GROUP_KEY];
+const CURRENT_STATE_KEYS = ['volatile.last_state.power', READY_KEY, EXIT_STATUS_KEY, ORIGIN_KEY, GROUP_KEY];
 const isCurrentState = (key: string): boolean => CURRENT_STATE_KEYS.includes(key) || isNicAddressesKey(key);
 /** Names of host interfaces are chosen at each start. */
 const HOST_NAME = /^volatile\..+\.host_name$/;

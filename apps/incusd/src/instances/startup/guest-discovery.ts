@@ -55,7 +55,10 @@ export class GuestDiscovery {
     const driver = this.runtime.driver(instance.type);
     const spec = driverRef(instance);
     const handle = await driver.recover(spec);
-    if (handle === undefined) return driver.release(spec);
+    if (handle === undefined) {
+      await this.ends.findMissedEnd(instance);
+      return driver.release(spec);
+    }
     this.runtime.started(
       instance.id,
       handle,

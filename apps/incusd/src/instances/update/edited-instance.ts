@@ -64,6 +64,7 @@ const KEPT = new Set([
   'volatile.uuid',
   'volatile.uuid.generation',
   'volatile.last_state.power',
+  'volatile.last_state.exit_status',
   'volatile.base_image',
   'volatile.container.oci',
   'volatile.oci.image_config',

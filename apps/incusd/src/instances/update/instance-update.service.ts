@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { InstancePut } from '@incus/api/instances/instance.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import {
@@ -118,4 +119,4 @@ export class InstanceUpdateService {
 }
 
 /** The guest changes these by stopping or by reporting that it is ready, without waiting for the lock. */
-const STATE_KEYS = new Set(['volatile.last_state.power', READY_KEY]);
+const STATE_KEYS = new Set(['volatile.last_state.power', READY_KEY, EXIT_STATUS_KEY]);

@@ -1,14 +1,17 @@
 import { chmod, chown, constants, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { join } from 'node:path';
+import { CAPABILITIES } from '@incus/api/instances/oci-process.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { ConfinedTree } from '../../image/archive/confined-tree.js';
+import { hostIdOf } from '../spec/id-range.js';
 import type { ApplicationSpec, ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { type ApplicationFiles, INIT_PATH } from './application-files.js';
 import { signalNumber } from './halt-signal.js';
+import { parseRawLxc, PRIVILEGED_DROPS } from './lxc-config.js';
 
 /** Commands that have to be the first process. Incus has the same list. */
 const INIT_SYSTEMS: ReadonlySet<string> = new Set(['/init', '/sbin/init', '/s6-init', '/usr/bin/init']);
@@ -34,7 +37,7 @@ export async function prepareApplication(
     copyFile(sidecarPath, files.init, constants.COPYFILE_FICLONE).then(() => chmod(files.init, 0o755)),
     // It holds the environment. The container may read it, but must not own it: its owner could fill the disk of the host.
     writeFile(files.order, order, { mode: 0o600 })
-      .then(() => chown(files.order, 0, hostId(spec, 'gid', 0) ?? 0))
+      .then(() => chown(files.order, 0, hostIdOf(spec.idmap, 'gid', 0) ?? 0))
       .then(() => chmod(files.order, 0o640)),
     write(files.hosts, hostsOf(spec.name)),
     write(files.hostname, `${spec.name}\n`),
@@ -82,23 +85,31 @@ function stopSignalOf({ stopSignal }: ApplicationSpec): number {
 function orderOf(spec: ContainerSpec, application: ApplicationSpec): string {
   const { command, cwd, uid, gid, groups } = application;
   for (const [kind, id] of [['uid', uid] as const, ['gid', gid] as const]) {
-    if (hostId(spec, kind, id) === undefined) throw invalid(`The ID map of the container does not have the ${kind} ${id}. Set oci.${kind}`);
+    if (hostIdOf(spec.idmap, kind, id) === undefined)
+      throw invalid(`The ID map of the container does not have the ${kind} ${id}. Set oci.${kind}`);
   }
   const variables = Object.entries(spec.init.environment).map(([name, value]) => `${name}=${value}`);
-  const mapped = groups.filter((group) => hostId(spec, 'gid', group) !== undefined);
+  const mapped = groups.filter((group) => hostIdOf(spec.idmap, 'gid', group) !== undefined);
   const role = isInitSystem(application) ? 'init' : 'child';
-  const fields = [uid, gid, mapped.join(','), cwd, stopSignalOf(application), role, variables.length, ...variables, ...command];
+  const options = `${application.noNewPrivileges === true ? 'n' : ''}${application.readonlyRoot === true ? 'r' : ''}`;
+  const process = [uid, gid, mapped.join(','), cwd, stopSignalOf(application), role, boundingSet(spec, application), options];
+  const fields = [...process, variables.length, ...variables, ...command];
   return `00${fields.map((field) => `${field}\0`).join('')}`;
+}
+
+function boundingSet({ privileged, config }: ContainerSpec, { capabilities }: ApplicationSpec): bigint {
+  if (capabilities === undefined) return -1n;
+  const isDropping = privileged && !parseRawLxc(config['raw.lxc'] ?? '').some(([key, value]) => key === 'lxc.cap.drop' && value === '');
+  const dropped = isDropping ? capabilities.find((name) => PRIVILEGED_DROPS.includes(name)) : undefined;
+  if (dropped !== undefined)
+    throw invalid(
+      `A privileged container does not get the capability ${quote(dropped)}. Remove it from oci.capabilities, or add "lxc.cap.drop=" to raw.lxc`,
+    );
+  return capabilities.reduce((set, name) => set | (1n << BigInt(CAPABILITIES.indexOf(name))), 0n);
 }
 
 const rangesOf = ({ idmap }: ContainerSpec, kind: 'uid' | 'gid'): ContainerSpec['idmap'] =>
   idmap.filter((range) => range.kind !== (kind === 'uid' ? 'gid' : 'uid'));
-
-function hostId(spec: ContainerSpec, kind: 'uid' | 'gid', id: number): number | undefined {
-  if (spec.privileged) return id;
-  const range = rangesOf(spec, kind).find(({ containerId, count }) => id >= containerId && id < containerId + count);
-  return range === undefined ? undefined : range.hostId + id - range.containerId;
-}
 
 /** As in Docker, every user may ping and listen on low ports. */
 function sysctlsOf(spec: ContainerSpec): Record<string, string> {

@@ -10,6 +10,7 @@ import type { MountSpec } from '../spec/mount.js';
 import type { CgroupLayout } from '../../host/kernel/cgroup.js';
 import type { CgroupSetting } from './lxc-limits.js';
 import { INIT_PATH } from './application-files.js';
+import { outputLimits } from './output-log.js';
 import { bpffsArguments, delegatesBpf } from './bpf-delegation.js';
 
 /** The facts about the host that the configuration depends on. They are passed in, so that rendering is pure. */
@@ -95,7 +96,7 @@ type Line = readonly [key: string, value: string];
 export function renderLxcConfig(input: LxcConfigInput): string {
   const { spec, host, files } = input;
   const lines: Line[] = [
-    ...logLines(files),
+    ...logLines(spec, files),
     ...baseLines(spec, host),
     ...hookLines(spec, files),
     ...bpffsLines(spec, files),
@@ -121,13 +122,15 @@ function oneLine(key: string, value: string): string {
   return value;
 }
 
-function logLines(files: LxcFiles): Line[] {
+function logLines({ init, config }: ContainerSpec, files: LxcFiles): Line[] {
+  const isApplication = init.application !== undefined;
   return [
     ['lxc.log.file', files.logFile],
-    ['lxc.log.level', 'warn'],
-    // Written as it comes, kept to 128 KiB and one older file: readable without asking the monitor.
+    // See `exitStatusIn`.
+    ['lxc.log.level', isApplication ? 'info' : 'warn'],
+    // Written as it comes, kept to this size (`auto` is 128 KiB) and one older file: readable without asking the monitor.
     ['lxc.console.logfile', files.consoleLogFile],
-    ['lxc.console.size', 'auto'],
+    ['lxc.console.size', isApplication ? String(outputLimits(config).fileBytes) : 'auto'],
     ['lxc.console.rotate', '1'],
   ];
 }
@@ -186,10 +189,12 @@ function bpffsLines({ config, privileged, key }: ContainerSpec, files: LxcFiles)
 /** LXC gives hooks to a shell. */
 const shellWord = (text: string): string => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
+/** A privileged container must not use these capabilities against the host. */
+export const PRIVILEGED_DROPS: readonly string[] = ['sys_time', 'sys_module', 'sys_rawio', 'mac_admin', 'mac_override'];
+
 function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Line[] {
   const lines: Line[] = [];
-  // A privileged container must not use these capabilities against the host.
-  if (spec.privileged) lines.push(['lxc.cap.drop', 'sys_time sys_module sys_rawio mac_admin mac_override']);
+  if (spec.privileged) lines.push(['lxc.cap.drop', PRIVILEGED_DROPS.join(' ')]);
   if (host.apparmorProfile !== undefined) {
     lines.push(['lxc.apparmor.profile', host.apparmorProfile]);
     // Without it systemd in a container cannot set up its services; a user namespace already limits what a mount can do.
@@ -230,14 +235,16 @@ function initLines({ environment }: InitSpec): Line[] {
   return sortedWithPrefix(environment, '').map(([key, value]): Line => ['lxc.environment', `${key}=${value}`]);
 }
 
-function applicationLines({ networkCommand }: LxcConfigInput): Line[] {
+function applicationLines({ spec, networkCommand }: LxcConfigInput): Line[] {
   if (networkCommand === undefined) return [];
   return [
     ['lxc.init.cmd', `${INIT_PATH} init`],
     ['lxc.hook.start-host', networkCommand.map(shellWord).join(' ')],
-    ['lxc.mount.entry', 'shm dev/shm tmpfs rw,nosuid,nodev,mode=1777,create=dir 0 0'],
+    ['lxc.mount.entry', `shm dev/shm tmpfs rw,nosuid,nodev,mode=1777,${shmSize(spec)}create=dir 0 0`],
   ];
 }
+
+const shmSize = ({ init }: ContainerSpec): string => (init.application?.shmBytes === undefined ? '' : `size=${init.application.shmBytes},`);
 
 function limitLines({ host, limits, cpuset }: LxcConfigInput): Line[] {
   const prefix = (controller: string): string =>

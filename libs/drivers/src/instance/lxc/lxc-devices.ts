@@ -50,6 +50,8 @@ export class LiveDevices {
     private readonly limits: Pick<NicLimits, 'set'>,
     private readonly init: ProcessIdentity,
     private readonly hostSide: NicHostSide,
+    /** See `withHostPath`. */
+    private readonly resolve: (mount: MountSpec) => Promise<MountSpec>,
   ) {}
 
   /** Removes before it adds: a target or a name may pass from one device to another. */
@@ -79,7 +81,8 @@ export class LiveDevices {
     }
   }
 
-  private async mount(mount: MountSpec): Promise<void> {
+  private async mount(given: MountSpec): Promise<void> {
+    const mount = await this.resolve(given);
     await this.sources.make(mount);
     try {
       if (mount.shadowed !== true) await this.mountMade(mount);

@@ -17,6 +17,17 @@ export function errorsIn(log: string): string[] {
   return errors;
 }
 
+/**
+ * How the first process ended, as a shell reports it. Only LXC's monitor learns that, and it logs a failure at level INFO.
+ * @returns Undefined unless the log goes as far as the stop hook.
+ */
+export function exitStatusIn(log: string): number | undefined {
+  const [, error, signal] = / INFO .* Child <\d+> ended on (?:error \((\d+)\)|signal .*\((\d+)\))$/m.exec(log) ?? [];
+  if (error !== undefined) return Number(error);
+  if (signal !== undefined) return 128 + Number(signal);
+  return / INFO .* Executing script ".* hook .* stop" for container /.test(log) ? 0 : undefined;
+}
+
 /** Messages of an LXC tool on stderr, `lxc-start: NAME: FILE: FUNCTION: LINE MESSAGE`, without where they come from. */
 export function toolErrorsIn(stderr: string): string[] {
   const lines = stderr.split('\n').map((line) => line.replace(/^lxc-\w+: (?:\S+: )?\S+\.c: \w+: \d+ /, '').trim());

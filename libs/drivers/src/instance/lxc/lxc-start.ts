@@ -14,6 +14,7 @@ import { mountedDeviceRules } from './device-access.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
 import { cgroupSettings } from './lxc-limits.js';
 import { errorsIn, readLog, toolErrorsIn } from './lxc-log.js';
+import { OutputLog, outputLimits } from './output-log.js';
 import { seccompProfile } from './seccomp-profile.js';
 import { applicationFilesOf } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
@@ -142,6 +143,7 @@ async function prepareFiles(paths: LxcPaths, spec: ContainerSpec): Promise<Insta
   const profile = seccompProfile(spec.config, spec.architecture, rules);
   // raw.seccomp and the lists of system calls can leave nothing to intercept.
   const policy = rules.length > 0 && /^\s*\w+\s+notify\b/m.test(profile ?? '') ? interceptionPolicy(spec.config) : undefined;
+  if (spec.init.application !== undefined) new OutputLog(files.consoleLogFile).beginRun(outputLimits(spec.config));
   // Files of the previous run must not be mistaken for those of this run.
   const present = new Set([files.dir, logs].flatMap((directory) => readdirSync(directory).map((name) => `${directory}/${name}`)));
   const stale = [

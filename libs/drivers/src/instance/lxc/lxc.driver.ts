@@ -20,6 +20,7 @@ import { removeSmallFolder } from '../../host/files/small-folder.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
+import type { ApplicationRecords, Output, OutputRange } from '../capabilities/application-records.js';
 import type { Guest, GuestRecognizing } from '../capabilities/guest-connections.js';
 import { hostTimes, type InstanceFigures, type MeasuredInstance, type Measuring } from '../capabilities/measuring.js';
 import type { UsageReader } from '../capabilities/usage-reading.js';
@@ -27,6 +28,7 @@ import { PhysicalDevices, type UsageReading } from '../../host/usage/usage-count
 import type { RawConfigChecking } from '../capabilities/raw-config.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
+import type { MountSpec } from '../spec/mount.js';
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
 import { allDirs, allowDevices, givenCpus, groupsOf, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
@@ -35,6 +37,10 @@ import { setOomPriority } from './oom-priority.js';
 import { OwnLxcfs } from './own-lxcfs.js';
 import { withStartAdditions } from './start-additions.js';
 import { haltSignal } from './halt-signal.js';
+import { withGivenFiles } from './given-files.js';
+import { withHostPath } from './host-paths.js';
+import { exitStatusIn, readLog } from './lxc-log.js';
+import { OutputLog } from './output-log.js';
 import { HookSocket } from './hook-socket.js';
 import { delegateDatasets } from './delegated-datasets.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
@@ -79,7 +85,9 @@ const KILL_WAIT_MS = 30_000;
  * 2. A container has stopped when its monitor exits, which the agent watches. The stop hook only reports how it stopped.
  * 3. A PID is never used without the start time of its process.
  */
-export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecking, Measuring, UsageReader, GuestRecognizing {
+export class LxcDriver
+  implements InstanceDriver<ContainerSpec>, RawConfigChecking, Measuring, UsageReader, GuestRecognizing, ApplicationRecords
+{
   readonly type = 'container';
   private facts: HostFacts | undefined;
   private events: DriverEvents | undefined;
@@ -153,16 +161,20 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       await this.hostSide(spec).prepare(spec.nics);
       // Before LXC creates the interfaces: the container has its network even if the daemon dies during the start.
       for (const nic of spec.nics) await bindPort(nic);
-      const mounts = await withReachableSources(spec, this.paths.devicesDir);
+      const present: MountSpec[] = [];
+      for (const mount of spec.mounts) present.push(await withHostPath(this.paths, spec, mount));
+      const mounts = await withReachableSources({ ...spec, mounts: present }, this.paths.devicesDir);
       await this.sources.protect({ ...spec, mounts });
       for (const mount of mounts) await this.sources.make(mount);
       const [{ application }, own] = [spec.init, applicationFilesOf(this.paths, spec.key)];
-      const staged = { ...spec, mounts };
-      const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
-      const resolved = { ...prepared, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
-      await withStartAdditions(this.paths, facts, resolved, (host, complete) =>
-        startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
-      );
+      await withGivenFiles(join(this.paths.devicesDir, spec.key), spec, async (given) => {
+        const staged = { ...spec, mounts: [...mounts, ...given] };
+        const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
+        const resolved = { ...prepared, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
+        await withStartAdditions(this.paths, facts, resolved, (host, complete) =>
+          startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
+        );
+      });
       const record = await readRunRecord(this.paths.runDir, spec.key);
       if (record === undefined) throw new Fault('internal', 'LXC did not report the process of the instance');
       if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
@@ -310,7 +322,14 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
       undo.add('restore system call interception', async () => container.interception?.allow(before.config));
       await container.interception?.allow(after.config);
       const hostSide = this.hostSide(after);
-      const devices = new LiveDevices(this.paths.sidecarPath, this.sources, this.limitsOf(after), container.record.init, hostSide);
+      const devices = new LiveDevices(
+        this.paths.sidecarPath,
+        this.sources,
+        this.limitsOf(after),
+        container.record.init,
+        hostSide,
+        (mount) => withHostPath(this.paths, after, mount),
+      );
       const mounts = await this.sources.withPresent(after.key, before.mounts);
       undo.add('restore access to devices', () => allowDevices(this.paths, container, after, { ...before, mounts }));
       await allowDevices(this.paths, container, { ...before, mounts }, after);
@@ -376,7 +395,29 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
   }
 
   async clearConsoleLog(spec: ContainerSpec): Promise<void> {
-    await clearConsoleLog(filesOf(this.paths, spec.key).consoleLogFile);
+    const output = this.outputOf(spec);
+    if (output.exists) output.clear();
+    else await clearConsoleLog(filesOf(this.paths, spec.key).consoleLogFile);
+  }
+
+  readOutput(ref: InstanceRef, range: OutputRange): Output {
+    return this.outputOf(ref).read(range);
+  }
+
+  rotateOutput(onFailure: (key: string, error: unknown) => void): void {
+    for (const container of this.running.values()) {
+      try {
+        const output = this.outputOf(container);
+        if (output.exists) output.collect();
+      } catch (error) {
+        onFailure(container.key, error);
+      }
+    }
+  }
+
+  async exitStatus({ key }: InstanceRef): Promise<number | undefined> {
+    if ((await readRunRecord(this.paths.runDir, key)) === undefined) return undefined;
+    return exitStatusIn(await readLog(filesOf(this.paths, key).logFile));
   }
 
   async openFiles(spec: ContainerSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
@@ -527,6 +568,10 @@ export class LxcDriver implements InstanceDriver<ContainerSpec>, RawConfigChecki
     await this.credentialsOf(ref).remove();
     await this.sources.removeAll(ref.key);
     if (isRecorded) await rm(records, { recursive: true, force: true });
+  }
+
+  private outputOf({ key }: Pick<InstanceRef, 'key'>): OutputLog {
+    return new OutputLog(filesOf(this.paths, key).consoleLogFile);
   }
 
   private credentialsOf({ key }: Pick<InstanceRef, 'key'>): CredentialFiles {

@@ -8,7 +8,7 @@ import { unmountBelow } from '../../host/disks/mount.js';
 import { run, runOk } from '../../host/programs/process.js';
 import { mountCephfs } from '../../storage/cephfs/kernel-mount.js';
 import { nodeMountOf, withShadows } from '../spec/device-node.js';
-import { rootOf } from '../spec/id-range.js';
+import { idMapText, rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { DeviceNode, Subdirectory } from '../spec/made-source.js';
@@ -27,7 +27,7 @@ export class MadeSources {
    * must not own the directory: `raw.idmap` can make it a user of the host, who could put links where the daemon writes.
    */
   async protect({ key, idmap, mounts }: Pick<ContainerSpec, 'key' | 'idmap' | 'mounts'>): Promise<void> {
-    if (!mounts.some(({ made }) => made?.kind === 'part')) return;
+    if (!mounts.some(({ made, shiftsIfPossible }) => made?.kind === 'part' || shiftsIfPossible === true)) return;
     const directory = join(this.devicesDir, key);
     await mkdir(directory, { recursive: true, mode: 0o711 });
     await chown(directory, 0, rootOf(idmap).gid);
@@ -50,7 +50,7 @@ export class MadeSources {
     if (made.kind === 'cephfs') return mountCephfs(made, source).catch(fail);
     const result = await run(
       made.kind === 'part'
-        ? [this.sidecarPath, 'stage', made.directory, made.path, source, ...(made.withMounts === true ? ['recursive'] : [])]
+        ? [this.sidecarPath, 'stage', made.directory, made.path, source, ...stageOptions(made)]
         : ['mount', '-o', made.readonly ? 'ro' : 'rw', made.blockDevice, source],
     );
     if (result.exitCode === 0) return;
@@ -99,6 +99,11 @@ export async function madeNodes(directory: string): Promise<MountSpec[]> {
     return node === undefined ? undefined : nodeMountOf(directory, name, node);
   });
   return (await Promise.all(nodes)).filter((node) => node !== undefined);
+}
+
+function stageOptions({ withMounts, tree }: Subdirectory): string[] {
+  if (tree === undefined) return withMounts === true ? ['recursive'] : [];
+  return ['tree', tree.readonly ? 'ro' : 'rw', idMapText(tree.idmap, 'uid'), idMapText(tree.idmap, 'gid'), ...tree.below];
 }
 
 async function createMissing({ directory, path, missing }: Subdirectory): Promise<void> {

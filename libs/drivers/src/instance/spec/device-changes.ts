@@ -23,7 +23,7 @@ export function replacements<T>(
 }
 
 /** These settings of a mount apply at the next start: the guest would lose its mount, and the content of a tmpfs. */
-const AT_NEXT_START: ReadonlySet<string> = new Set(['owners', 'missing', 'bytes', 'defaults', 'chosen', 'idmap']);
+const AT_NEXT_START: ReadonlySet<string> = new Set(['owners', 'missing', 'bytes', 'defaults', 'chosen', 'idmap', 'createsSource']);
 
 /** Removed deepest first, added in the order given. */
 export function mountChanges<T extends HostPathSpec>(before: readonly T[], after: readonly T[]): DeviceChanges<T> {

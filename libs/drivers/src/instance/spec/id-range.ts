@@ -13,6 +13,13 @@ export const idMapText = (ranges: readonly IdRange[], kind: 'uid' | 'gid'): stri
     .map(({ containerId, hostId, count }) => `${containerId} ${hostId} ${count}\n`)
     .join('');
 
+/** Undefined if the container does not have the ID. @param idmap Empty for a privileged container. */
+export function hostIdOf(idmap: readonly IdRange[], kind: 'uid' | 'gid', id: number): number | undefined {
+  if (idmap.length === 0) return id;
+  const range = idmap.find((one) => [kind, 'both'].includes(one.kind) && id >= one.containerId && id < one.containerId + one.count);
+  return range === undefined ? undefined : range.hostId + id - range.containerId;
+}
+
 /** The host's IDs of the container's root. */
 export function rootOf(idmap: readonly IdRange[]): { readonly uid: number; readonly gid: number } {
   const hostId = (other: IdRange['kind']): number =>

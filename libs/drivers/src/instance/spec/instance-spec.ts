@@ -1,3 +1,4 @@
+import type { OciFile } from '@incus/api/instances/oci-files.js';
 import type { DiskLimits, DiskSpec } from './disk.js';
 import type { PciSpec, UsbSpec } from './host-device.js';
 import type { IdRange } from './id-range.js';
@@ -66,6 +67,14 @@ export interface ApplicationSpec {
   readonly groups: readonly number[];
   /** A name or a number. Empty: SIGTERM. */
   readonly stopSignal: string;
+  /** The bounding set, by names such as `net_raw`. Undefined: all that the container has. */
+  readonly capabilities?: readonly string[] | undefined;
+  readonly noNewPrivileges?: boolean;
+  /** The root file system becomes read-only once its mount points and `cwd` exist. */
+  readonly readonlyRoot?: boolean;
+  /** The size of `/dev/shm`. Undefined: the kernel's default. */
+  readonly shmBytes?: number | undefined;
+  readonly files?: readonly OciFile[];
 }
 
 /** A CA, in PEM. Either part is empty while the operator has set only the other. */

@@ -19,8 +19,19 @@ export interface Subdirectory {
   readonly directory: string;
   readonly path: string;
   readonly withMounts?: boolean;
+  /** Instead of `withMounts`. */
+  readonly tree?: MountTree;
   /** For the directories of `path` that are missing, which are then created. Only for containers. */
   readonly missing?: Ownership;
+}
+
+/** Mounts that are staged one by one. */
+export interface MountTree {
+  /** The mount points below the top, relative to it. Parents come first. */
+  readonly below: readonly string[];
+  /** For the mounts whose file systems can have it. Empty: none. */
+  readonly idmap: readonly IdRange[];
+  readonly readonly: boolean;
 }
 
 /** Owner, as the host's IDs, and permissions of a directory. */

@@ -19,6 +19,10 @@ export interface MountSpec extends HostPathSpec {
   readonly options: readonly string[];
   /** Set when the driver has to create `source` first. */
   readonly made?: MadeSource;
+  /** A missing source on the host is created as a directory. */
+  readonly createsSource?: boolean;
+  /** Instead of `idmapped`: each mount of the source gets the ID map if its file system can have one. */
+  readonly shiftsIfPossible?: boolean;
   /** The source is created but not mounted, because a different device has the same target. */
   readonly shadowed?: boolean;
 }

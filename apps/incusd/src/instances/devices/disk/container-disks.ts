@@ -74,7 +74,8 @@ export class ContainerDisks {
       return { ...common, ...this.sources.cephfs(spec, name, device), isFile: false, idmapped: isTrue(device['shift']) };
     const { path, isUnmapped = false, ...source } = await this.sourceOf(spec, name, device);
     const found = await statSource(name, path);
-    const isCreated = source.made?.kind === 'part' && source.made.missing !== undefined;
+    const createsSource = isTrue(device['source.create']);
+    const isCreated = createsSource || (source.made?.kind === 'part' && source.made.missing !== undefined);
     if (found === undefined && !isCreated) {
       if (!isDiskRequired(device)) return undefined;
       throw new Fault('invalid', `Failed to start device "${name}": Missing source path "${device['source'] ?? ''}" for disk "${name}"`);
@@ -84,6 +85,8 @@ export class ContainerDisks {
     return {
       ...common,
       ...(isDisk ? this.sources.filesystem(instance, name, path, readonly) : source),
+      ...(createsSource && !isDisk ? { createsSource } : {}),
+      ...(device['shift'] === 'auto' && !isDisk ? { shiftsIfPossible: true } : {}),
       isFile: !isDisk && found?.isDirectory() === false,
       // Host paths keep the host's IDs unless `shift` is set. Custom volumes are mapped to the IDs of the instance.
       idmapped: (pool !== '' && !isUnmapped) || isTrue(device['shift']),

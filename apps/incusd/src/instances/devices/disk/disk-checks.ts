@@ -2,7 +2,7 @@ import { existsSync, lstatSync } from 'node:fs';
 import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
 import { requireUsableDiskSize } from '@incus/api/instances/usable-sizes.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
-import { isFalse, quote } from '@incus/api/values/go-text.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
 import { exclusiveVolumesOf } from '@incus/db/repositories/admission/volume-claims.js';
 import { holdersOf } from '@incus/db/repositories/admission/disk-volumes.js';
@@ -24,7 +24,7 @@ export function requireUsableSizes({ instance, devices, existing, isArriving }: 
 }
 
 /**
- * The host path of a new disk must exist, unless the disk is optional or restored. A VM takes only raw images. Unchanged disks are not checked.
+ * The host path of a new disk must exist, unless the disk is optional, restored or creates it. A VM takes only raw images. Unchanged disks are not checked.
  * @throws Fault `invalid`, naming the device
  */
 export function requireHostPaths(view: View, { before: former, after, isElsewhere, isRestore }: AdmissionRequest): void {
@@ -37,7 +37,8 @@ export function requireHostPaths(view: View, { before: former, after, isElsewher
     if (pool !== '' || !source.startsWith('/') || (before[name]?.['source'] === source && !isFalse(before[name]['attached']))) continue;
     // An optional source may be out of reach, which the start reports.
     if (checksFormat && existsSync(source)) refuseWrappedFile(name, source);
-    if (!isRestore && isDiskRequired(device) && lstatSync(source, { throwIfNoEntry: false }) === undefined)
+    const mustExist = !isRestore && isDiskRequired(device) && !isTrue(device['source.create']);
+    if (mustExist && lstatSync(source, { throwIfNoEntry: false }) === undefined)
       throw faultFrom(
         `Failed add validation for device ${quote(name)}`,
         invalid(`Missing source path ${quote(source)} for disk ${quote(name)}`),

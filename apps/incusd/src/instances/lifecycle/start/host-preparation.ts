@@ -34,7 +34,7 @@ export class HostPreparation {
     const isContainer = instance.type === 'container';
     const image = isContainer ? await runtimeConfigOfVolume(this.volumes.path(this.specs.volumeOf(instance))) : undefined;
     const marked = isContainer ? withConfig(instance, { [APPLICATION_KEY]: image === undefined ? '' : 'true' }) : instance;
-    const spec = withApplication(await this.specs.complete(marked, leaseEpoch), image);
+    const spec = await withApplication(await this.specs.complete(marked, leaseEpoch), image);
     // Nothing to undo: an instance keeps its DNS names and addresses while it is stopped.
     await this.devices.confirm(instance);
     await this.devices.attach(instance);

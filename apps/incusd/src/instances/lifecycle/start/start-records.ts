@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { keysOfType } from '@incus/api/instances/instance-config.js';
 import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { socketIdsOf } from '@incus/db/repositories/instances/socket-ids.repository.js';
@@ -77,6 +78,7 @@ export class StartRecords {
         'volatile.idmap.next': map,
         'volatile.last_state.idmap': '[]',
         'volatile.apply_template': '',
+        [EXIT_STATUS_KEY]: '',
         [APPLICATION_KEY]: spec.type === 'container' && spec.init.application !== undefined ? 'true' : '',
         ...(hasBooted ? { 'volatile.apply_nvram': '' } : {}),
         // A restart records no stop, so the ready state is cleared here.

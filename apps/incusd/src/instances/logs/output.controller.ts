@@ -1,0 +1,28 @@
+import { Controller, Get, Inject } from '@nestjs/common';
+import { quote } from '@incus/api/values/go-text.js';
+import { invalid } from '@incus/base/fault.js';
+import type { Caller } from '../../access/caller.js';
+import { type Reply, sync } from '../../http/reply.js';
+import { CallerOf, PathName, QueryOf } from '../../http/request.js';
+import { InstancesService } from '../listing/instances.service.js';
+import { InstanceOutputs } from './instance-outputs.js';
+
+@Controller('1.0/instances/:name/x-output')
+export class OutputController {
+  constructor(
+    @Inject(InstancesService) private readonly instances: InstancesService,
+    @Inject(InstanceOutputs) private readonly outputs: InstanceOutputs,
+  ) {}
+
+  @Get()
+  async get(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {
+    const range = { after: countOf('after', query.get('after')), tail: countOf('tail', query.get('tail')) };
+    return sync(this.outputs.read(await this.instances.record(caller, name), range));
+  }
+}
+
+function countOf(parameter: string, text: string | null): number | undefined {
+  if (!text) return undefined;
+  if (!/^\d{1,15}$/.test(text)) throw invalid(`Invalid value ${quote(text)} for ${quote(parameter)}: expected a number from 0`);
+  return Number(text);
+}

@@ -1,0 +1,76 @@
+import { appendFileSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { exitStatusIn } from './lxc-log.js';
+import { OutputLog, outputLimits } from './output-log.js';
+
+const LIMITS = { fileBytes: 8, files: 3 };
+let directory: string;
+let log: OutputLog;
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'output-'));
+  log = new OutputLog(join(directory, 'console.log'));
+  log.beginRun(LIMITS);
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+const write = (text: string | Buffer): void => appendFileSync(join(directory, 'console.log'), text);
+const rotate = (): void => renameSync(join(directory, 'console.log'), join(directory, 'console.log.1'));
+
+test('a cursor stays valid through rotations, and the oldest file goes', () => {
+  let after = 0;
+  for (const text of ['1111111\n', '2222222\n', '3333333\n', '4444444\n']) {
+    write(text);
+    const output = log.read({ after });
+    expect(output.text).toBe(text);
+    after = output.end;
+    rotate();
+  }
+  expect(log.read({ after: 0 }).text).toBe('2222222\n3333333\n4444444\n');
+});
+
+test('short runs share a file, and runs without output need none', () => {
+  for (const text of ['a\n', '', 'b\n', 'c\n', '', '', 'd\n', 'e\n']) {
+    write(text);
+    log.beginRun(LIMITS);
+  }
+  expect([log.read({}).text, log.read({ after: 4 }).text]).toEqual(['a\nb\nc\nd\ne\n', 'c\nd\ne\n']);
+  expect(readdirSync(join(directory, 'output')).sort()).toEqual(['0', '8', 'files']);
+});
+
+test('tail counts lines, also an unfinished one', () => {
+  write('\r\na\r\nb');
+  expect([0, 1, 2, 9].map((tail) => log.read({ tail }).text)).toEqual(['', 'b', 'a\nb', '\na\nb']);
+});
+
+test('half a character and half a line break wait for the next read', () => {
+  let [after, text] = [0, ''];
+  for (const byte of Buffer.from('ä€😀\r\n')) {
+    write(Buffer.of(byte));
+    const output = log.read({ after });
+    [after, text] = [output.end, text + output.text];
+  }
+  expect(text).toBe('ä€😀\n');
+});
+
+test('after a clear, a cursor gets the new output', () => {
+  write('old\n');
+  const { end } = log.read({});
+  log.clear();
+  write('new\n');
+  expect([log.read({}).text, log.read({ after: end }).text]).toEqual(['new\n', 'new\n']);
+});
+
+test('a file is never larger than oci.log.size', () => {
+  expect(outputLimits({})).toEqual({ fileBytes: 8 * 2 ** 20, files: 3 });
+  expect(outputLimits({ 'oci.log.size': '1MiB', 'oci.log.files': '1' })).toEqual({ fileBytes: 2 ** 19, files: 2 });
+});
+
+test("the exit status is in LXC's log, once the stop hook has run", () => {
+  const line = (text: string): string => `lxc-start c1 20250101000000.000 INFO     error - ../src/lxc/error.c:f:28 - ${text}\n`;
+  const hook = line('Executing script "/sidecar hook /run c1 stop" for container "c1"');
+  const logs = [line('Child <7> ended on error (3)') + hook, line('Child <7> ended on signal Killed(9)') + hook, hook, ''];
+  expect(logs.map(exitStatusIn)).toEqual([3, 137, 0, undefined]);
+});

@@ -1,0 +1,147 @@
+/**
+ * The output of an application container, through all its runs.
+ *
+ * LXC writes `console.log` and rotates it once, also while the daemon is down. Each of its files gets a hard link in `output/`, named by
+ * the position of its first byte in the whole output. So nothing is copied, and a position stays valid when files are rotated or joined.
+ * The calls are synchronous, so that no two of them interleave.
+ */
+import { closeSync, existsSync, linkSync, mkdirSync, openSync, readdirSync, readFileSync, readSync } from 'node:fs';
+import { renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { LOG_FILES_DEFAULT, LOG_SIZE_DEFAULT } from '@incus/api/instances/oci-process.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import type { Output, OutputRange } from '../capabilities/application-records.js';
+
+export const OUTPUT_DIRECTORY = 'output';
+const READ_BYTES_MAX = 1024 ** 2;
+const FILE_BYTES_MIN = 4096;
+const [LINE_FEED, CARRIAGE_RETURN] = [0x0a, 0x0d];
+
+interface OutputLimits {
+  readonly fileBytes: number;
+  readonly files: number;
+}
+
+/** LXC takes only powers of two, and always has two files. */
+export function outputLimits(config: Readonly<ConfigMap>): OutputLimits {
+  const files = Number(config['oci.log.files'] || LOG_FILES_DEFAULT);
+  const bytes = parseByteSize(config['oci.log.size'] || LOG_SIZE_DEFAULT) / (files === 1 ? 2 : 1);
+  return { fileBytes: Math.max(FILE_BYTES_MIN, 2 ** Math.floor(Math.log2(bytes))), files: Math.max(2, files) };
+}
+
+interface Segment {
+  readonly path: string;
+  readonly start: number;
+  readonly end: number;
+}
+
+export class OutputLog {
+  private readonly directory: string;
+  private readonly rotated: string;
+  /** The number of files to keep, for a daemon that has not started the container. */
+  private readonly countFile: string;
+
+  constructor(private readonly consoleFile: string) {
+    this.directory = join(dirname(consoleFile), OUTPUT_DIRECTORY);
+    this.rotated = `${consoleFile}.1`;
+    this.countFile = join(this.directory, 'files');
+  }
+
+  get exists(): boolean {
+    return existsSync(this.directory);
+  }
+
+  /** Before a start: takes over the files of the previous run. Short runs share a file, or a crash loop would push the others out. */
+  beginRun({ fileBytes, files }: OutputLimits): void {
+    mkdirSync(this.directory, { recursive: true, mode: 0o700 });
+    writeFileSync(`${this.countFile}.new`, String(files));
+    renameSync(`${this.countFile}.new`, this.countFile);
+    this.collect();
+    for (const path of [this.rotated, this.consoleFile]) rmSync(path, { force: true });
+    const segments = this.segments();
+    const [earlier, last] = [segments.at(-2), segments.at(-1)];
+    if (earlier === undefined || last === undefined || last.end - earlier.start > fileBytes) return;
+    // After a crash, the file may have a part of the next one already.
+    truncateSync(earlier.path, earlier.end - earlier.start);
+    writeFileSync(earlier.path, readFileSync(last.path), { flag: 'a' });
+    rmSync(last.path);
+  }
+
+  /** Links the files that LXC has begun since the last call, and deletes the oldest. */
+  collect(): void {
+    if (!isNew(this.consoleFile)) return;
+    mkdirSync(this.directory, { recursive: true, mode: 0o700 });
+    for (const file of [this.rotated, this.consoleFile].filter(isNew)) {
+      const last = this.segments().at(-1);
+      if (last !== undefined && last.start === last.end) rmSync(last.path);
+      linkSync(file, join(this.directory, String(last?.end ?? 0)));
+    }
+    const files = existsSync(this.countFile) ? Number(readFileSync(this.countFile, 'utf8')) : LOG_FILES_DEFAULT;
+    for (const { path } of this.segments().slice(0, -files)) rmSync(path);
+  }
+
+  read({ after, tail }: OutputRange): Output {
+    this.collect();
+    const segments = this.segments();
+    const [first, end] = [segments[0]?.start ?? 0, segments.at(-1)?.end ?? 0];
+    // A position beyond the end is from a log that is gone, as after a move.
+    const earliest = after === undefined || after > end ? first : Math.max(first, after);
+    const from = after === undefined || tail !== undefined ? Math.max(earliest, end - READ_BYTES_MAX) : earliest;
+    const bytes = withoutOpenEnd(Buffer.concat(segments.map((segment) => partOf(segment, from, from + READ_BYTES_MAX))));
+    const text = bytes.toString('utf8', tail === undefined ? 0 : startOfLastLines(bytes, tail));
+    // The console is a terminal, which adds the carriage returns.
+    return { text: text.replaceAll('\r\n', '\n'), end: from + bytes.length };
+  }
+
+  /** Deletes all output. LXC keeps its open file, and later output gets later positions. */
+  clear(): void {
+    this.collect();
+    const segments = this.segments();
+    const last = segments.pop();
+    for (const path of [...segments.map((segment) => segment.path), this.rotated]) rmSync(path, { force: true });
+    if (last === undefined) return;
+    truncateSync(last.path);
+    renameSync(last.path, join(this.directory, String(last.end)));
+  }
+
+  private segments(): Segment[] {
+    const names = this.exists ? readdirSync(this.directory).filter((name) => /^\d+$/.test(name)) : [];
+    const starts = names.map(Number).sort((a, b) => a - b);
+    return starts.map((start, index) => {
+      const path = join(this.directory, String(start));
+      return { path, start, end: starts[index + 1] ?? start + statSync(path).size };
+    });
+  }
+}
+
+const isNew = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.nlink === 1;
+
+function partOf({ path, start, end }: Segment, from: number, to: number): Buffer {
+  const position = Math.max(from, start);
+  const buffer = Buffer.alloc(Math.max(0, Math.min(to, end) - position));
+  if (buffer.length === 0) return buffer;
+  const file = openSync(path, 'r');
+  try {
+    return buffer.subarray(0, readSync(file, buffer, 0, buffer.length, position - start));
+  } finally {
+    closeSync(file);
+  }
+}
+
+/** Leaves half a character, or half a line break, to the next read. */
+function withoutOpenEnd(bytes: Buffer): Buffer {
+  if (bytes.at(-1) === CARRIAGE_RETURN) return bytes.subarray(0, -1);
+  for (let back = 1; back <= 3; back++) {
+    const byte = bytes.at(-back) ?? 0;
+    if (byte < 0x80) break;
+    if (byte >= 0xc0) return back < (byte >= 0xf0 ? 4 : byte >= 0xe0 ? 3 : 2) ? bytes.subarray(0, -back) : bytes;
+  }
+  return bytes;
+}
+
+function startOfLastLines(bytes: Buffer, lines: number): number {
+  let start = bytes.length;
+  for (let left = lines; left > 0 && start > 0; left--) start = start < 2 ? 0 : bytes.lastIndexOf(LINE_FEED, start - 2) + 1;
+  return start;
+}
