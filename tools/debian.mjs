@@ -238,6 +238,21 @@ export function backupServers(cache, say = console.log) {
 }
 
 /**
+ * Unpacks PostgreSQL, Redis and nginx with their libraries. The tests of stacks make images of them.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {boolean} Whether they are there.
+ */
+export function stackServers(cache, say = console.log) {
+  const root = join(cache, 'stack-servers');
+  if (['usr/lib/postgresql/15/bin/postgres', 'usr/bin/redis-cli', 'usr/sbin/nginx'].every((path) => existsSync(join(root, path))))
+    return true;
+  say('Fetching PostgreSQL, Redis and nginx from bookworm (unpacked beside the tests, not installed)');
+  const place = { root, state: join(cache, 'stack-servers-apt'), withDependencies: true };
+  return isRoot() && unpack(['postgresql-15', 'redis-tools', 'nginx', 'tzdata'], { ...place, suites: ['bookworm'] }, say);
+}
+
+/**
  * Unpacks LXD 5.0 and its client, for the takeover tests.
  * @param {string} cache
  * @param {Say} say

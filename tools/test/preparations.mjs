@@ -30,6 +30,7 @@ export const PREPARATIONS = [
   { name: 'build hosts', needs: ['Debian 13 host'] },
   { name: 'stock daemon 7.0', needs: ['stock programs'] },
   { name: 'backup servers', needs: ['test packages'] },
+  { name: 'stack servers', needs: ['test packages'] },
   { name: 'other QEMUs', needs: ['VM image'], installs: ['qemu-system-arm', 'qemu-efi-aarch64'] },
   { name: 'Debian VM image', needs: ['container image', 'other QEMUs', 'build'] },
   { name: 'Docker image', needs: ['container image'] },

@@ -7,6 +7,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import {
   backupServers,
+  stackServers,
   ensurePackages,
   ensureSubordinateIds,
   isDebian,
@@ -71,6 +72,11 @@ const STEPS = {
   },
   'backup servers'() {
     return { unavailable: isDebian() && backupServers(cache, say) ? [] : ['the backups over SFTP and REST (no packages for this host)'] };
+  },
+  'stack servers'() {
+    return {
+      unavailable: isDebian() && stackServers(cache, say) ? [] : ['the stacks of PostgreSQL, Redis and nginx (no packages for this host)'],
+    };
   },
   // Tests run in their own network namespace and cannot reach the mirror.
   'container image'() {

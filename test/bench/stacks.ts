@@ -1,0 +1,39 @@
+/** `npm run bench:stacks`: `incus apply` of ten services whose image is cached, until all run. Stock Incus has nothing to compare with. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { TestDaemon } from '../fixtures/daemon.js';
+import { OciRegistry } from '../fixtures/oci-registry.js';
+import { conditions } from './results.js';
+
+const [SERVICES, ROUNDS] = [10, 7];
+
+const registry = await OciRegistry.start();
+const daemon = await TestDaemon.start({ name: 'bench-stacks', environment: registry.environment });
+const ok = (...args: string[]): string => daemon.ok(args, { client: 'ours', env: registry.environment });
+try {
+  registry.publish('box', '1');
+  ok('storage', 'create', 'pool', 'btrfs', 'size=2GiB');
+  ok('profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=pool');
+  const directory = join(daemon.dir, 'ten');
+  const services = Array.from({ length: SERVICES }, (_, at) => `  s${at}: { image: "${new URL(registry.url).host}/box:1" }\n`);
+  mkdirSync(directory);
+  writeFileSync(join(directory, 'compose.yaml'), `services:\n${services.join('')}`);
+  const round = (): number => {
+    const beganMs = performance.now();
+    ok('apply', '-f', directory);
+    const tookMs = Math.round(performance.now() - beganMs);
+    if (!ok('stack', 'list', '-f', 'csv').includes(`RUNNING,${SERVICES}/${SERVICES}`)) throw new Error('Not all services run');
+    ok('stack', 'down', 'ten');
+    return tookMs;
+  };
+  // It pulls the image.
+  round();
+  const times = Array.from({ length: ROUNDS }, round).sort((a, b) => a - b);
+  console.log(conditions());
+  console.log(
+    `${SERVICES} services and their network, on btrfs: median ${times[ROUNDS >> 1]} ms, worst ${times.at(-1)} ms. The target is 3000 ms`,
+  );
+} finally {
+  await daemon.dispose();
+  await registry.stop();
+}
