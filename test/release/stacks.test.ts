@@ -164,6 +164,17 @@ describeIf(hasStackServers(), "needs Debian's PostgreSQL, Redis and nginx")('two
     expect(show('blog')).toMatchObject({ status: 'Down', networks: [], volumes: [expect.any(String), expect.any(String)] });
     pair.ok(...file('blog', 1));
     await untilServed('blog', serverOf('blog'));
+  });
+
+  test('come back from the backup of one service', async () => {
+    const [password, repository] = [join(pair.member('m1').dir, 'password'), join(pair.member('m1').dir, 'repository')];
+    writeFileSync(password, 'secret');
+    pair.ok('backup', 'repository', 'create', 'offsite', repository, '--password-file', password);
+    pair.ok('backup', 'create', 'offsite', 'blog-db');
+    pair.ok('stack', 'down', 'blog', '--volumes', '--yes');
+    pair.ok('backup', 'restore', 'offsite', 'blog-db');
+    pair.ok(...file('blog', 1));
+    await untilServed('blog', serverOf('blog'));
     pair.ok('stack', 'down', 'blog', '--volumes', '--yes');
   });
 

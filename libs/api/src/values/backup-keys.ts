@@ -38,7 +38,7 @@ export const BACKUP_TEXTS = {
 export const INSTANCE_BACKUP_RULES = {
   'backups.drill.schedule': safe(isBackupSchedule),
   'backups.drill.timeout': safe(optional(inRange(1, 86_400))),
-  'backups.volumes': safe(optional(oneOf('dependent', 'attached'))),
+  'backups.volumes': safe(optional(oneOf('dependent', 'attached', 'stack'))),
 } as const satisfies KeyRules;
 
 export const INSTANCE_BACKUP_TEXTS = {
@@ -48,7 +48,7 @@ export const INSTANCE_BACKUP_TEXTS = {
   ],
   'backups.drill.timeout': ['Seconds in which the copy in a drill must pass its health check, or its agent must answer.', '`300`'],
   'backups.volumes': [
-    'The custom volumes that a backup of the instance holds: the `dependent` ones, or all `attached` ones.',
+    'The custom volumes that a backup of the instance holds: the `dependent` ones, all `attached` ones, or those of its whole `stack`.',
     '`dependent`',
   ],
 } as const;

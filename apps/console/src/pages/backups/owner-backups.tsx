@@ -122,6 +122,6 @@ function BackUp({ owner, repository }: { readonly owner: BackupOwner; readonly r
 }
 
 const lacking = ({ type, config }: BackupOwner): string =>
-  type === 'custom' || config['backups.volumes'] === 'attached'
+  type === 'custom' || ['attached', 'stack'].includes(config['backups.volumes'] ?? '')
     ? 'its snapshots'
     : 'its snapshots, or custom volumes that are not dependent';

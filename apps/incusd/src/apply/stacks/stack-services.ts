@@ -1,10 +1,12 @@
 import { recordedSource } from '@incus/api/images/image-updates.js';
 import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/apply.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { markPrefix, objectUrl } from '../core/object-names.js';
 import { orderOf } from '../core/ordering.js';
+import { setOf } from '../core/set-marks.js';
 import { objectsOfSets } from '../core/set-objects.js';
 import { presumedWritten } from '../core/written-keys.js';
 
@@ -43,4 +45,11 @@ export function servicesOf(view: View, project: string, set: string, records: Re
     const instance = services.get(object);
     return instance === undefined ? [] : [{ object, instance }];
   });
+}
+
+/** The other services of the stack that an instance belongs to. */
+export function servicesBeside(view: View, { id, project, config }: InstanceRecord): InstanceRecord[] {
+  const set = setOf(config[APPLY_KEYS.set] ?? '');
+  const all = set.startsWith(`${project}/${STACK_SET_PREFIX}`) ? objectsOfSets(view, `${set} `, ['instance']) : [];
+  return all.some((one) => one.id === id) ? all.flatMap((one) => (one.id === id ? [] : (findInstanceById(view, one.id) ?? []))) : [];
 }

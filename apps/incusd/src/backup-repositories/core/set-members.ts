@@ -4,6 +4,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { servicesBeside } from '../../apply/stacks/stack-services.js';
 
 export interface AttachedVolume {
   readonly device: string;
@@ -22,6 +23,17 @@ export function attachedVolumes(view: View, { project, nodeId, expandedDevices }
   return [...found.values()];
 }
 
+/** With `backups.volumes=stack`, also those of the other services on its member, each with the disk `SERVICE.DEVICE`. */
+export function volumesOfSet(view: View, instance: InstanceRecord): AttachedVolume[] {
+  const found = new Map(attachedVolumes(view, instance).map((one) => [one.volume.id, one]));
+  const services = instance.expandedConfig['backups.volumes'] === 'stack' ? servicesBeside(view, instance) : [];
+  for (const service of services.filter(({ nodeId }) => nodeId === instance.nodeId))
+    for (const { device, volume } of attachedVolumes(view, service))
+      if (!found.has(volume.id)) found.set(volume.id, { device: `${service.name}.${device}`, dependent: false, volume });
+  return [...found.values()];
+}
+
 /** Whether a backup of the instance holds the volume. */
 export const isInSet = ({ expandedConfig }: InstanceRecord, { dependent, volume }: AttachedVolume, isScheduled: boolean): boolean =>
-  (dependent || expandedConfig['backups.volumes'] === 'attached') && !(isScheduled && volume.config['backups.schedule'] === '@never');
+  (dependent || ['attached', 'stack'].includes(expandedConfig['backups.volumes'] ?? '')) &&
+  !(isScheduled && volume.config['backups.schedule'] === '@never');

@@ -2,7 +2,7 @@ import type { BackupVolume } from '@incus/api/storage/backup-repository.js';
 import { findBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { demandBackupsOf, isGiven, requireGiven } from '../core/backup-rights.js';
-import { attachedVolumes, isInSet } from '../core/set-members.js';
+import { isInSet, volumesOfSet } from '../core/set-members.js';
 import { type Subject, volumeSubject } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
 
@@ -36,7 +36,7 @@ export function planSet(
     return { subject: one, disk, parent: job?.backup || undefined, previousAt: (job?.error === '' && job.succeededAt) || undefined };
   };
   if (subject.kind === 'volume') return { members: [memberOf(subject)], leftOut: [] };
-  const attached = attachedVolumes(view, subject.instance);
+  const attached = volumesOfSet(view, subject.instance);
   const wanted = attached.filter((one) => isInSet(subject.instance, one, caller === undefined));
   if (caller !== undefined)
     for (const { volume } of wanted) {

@@ -21,7 +21,7 @@ import { listJobPlans } from '../jobs/job-plans.js';
 import { refuseDuringRecovery } from '../server/recovery-pause.js';
 import { ServerBackups } from '../server/server-backups.js';
 import { expiredAmong } from './expiry.js';
-import { attachedVolumes } from '../core/set-members.js';
+import { volumesOfSet } from '../core/set-members.js';
 import { isFromFuture } from '@incus/base/clock.js';
 import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
@@ -152,7 +152,7 @@ export class RepositoryPruner {
     const unfinished = await this.store.read((view) => {
       const keys = listJobPlans(view).flatMap(({ repositoryName, state, subject }) => {
         if (repositoryName !== repository.name || !subject || !state || (state.runnerId === null && state.error === '')) return [];
-        const volumes = subject.kind === 'instance' ? attachedVolumes(view, subject.instance) : [];
+        const volumes = subject.kind === 'instance' ? volumesOfSet(view, subject.instance) : [];
         return [keyOf(subject), ...volumes.map(({ volume }) => keyOf({ kind: 'volume', id: volume.id }))];
       });
       return new Set(
