@@ -54,7 +54,7 @@ export const migration: Migration = {
     FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
   CREATE TABLE mesh_ports (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, network_id INTEGER NOT NULL, node_id INTEGER NOT NULL,
     instance_id INTEGER, device TEXT NOT NULL, name TEXT NOT NULL, subdomain TEXT NOT NULL, hwaddr TEXT NOT NULL, ipv4 TEXT, ipv6 TEXT,
-    UNIQUE (network_id, hwaddr), UNIQUE (network_id, ipv4), UNIQUE (network_id, ipv6),
+    aliases TEXT NOT NULL DEFAULT '', UNIQUE (network_id, hwaddr), UNIQUE (network_id, ipv4), UNIQUE (network_id, ipv6),
     FOREIGN KEY (network_id) REFERENCES networks (id) ON DELETE CASCADE, FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE,
     FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE);
   CREATE INDEX mesh_ports_instance_id_idx ON mesh_ports (instance_id, network_id);

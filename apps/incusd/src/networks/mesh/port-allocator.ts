@@ -96,7 +96,7 @@ export class PortAllocator {
       const [hwaddr, known] = [memberMac(nodeId), stored.find((port) => port.nodeId === nodeId)];
       const address = (field: Field): string | null =>
         new AddressChoice(this.tx, mesh, field).forMember({ hwaddr, former: known?.[field] });
-      const names = { instanceId: null, device: '', name: '', subdomain: '' };
+      const names = { instanceId: null, device: '', name: '', subdomain: '', aliases: '' };
       this.put(known, { networkId: mesh.id, nodeId, hwaddr, ...names, ipv4: address('ipv4'), ipv6: address('ipv6') });
     }
   }
@@ -128,7 +128,7 @@ export class PortAllocator {
     const address = (field: Field): string | null =>
       new AddressChoice(this.tx, mesh, field).forNic({ hwaddr, configured: options[`${field}.address`], former: former?.[field] });
     const subdomain = instance.project === mesh.project ? '' : this.labelOf(instance.project);
-    const names = { instanceId: instance.id, device, name: instance.name, subdomain };
+    const names = { instanceId: instance.id, device, name: instance.name, subdomain, aliases: options['dns.aliases'] ?? '' };
     return { networkId: mesh.id, nodeId: instance.nodeId, hwaddr, ...names, ipv4: address('ipv4'), ipv6: address('ipv6') };
   }
 

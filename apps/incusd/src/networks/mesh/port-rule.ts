@@ -11,7 +11,15 @@ import { PortAllocator } from './port-allocator.js';
 
 type Row = NonNullable<CapturedChange['after']>;
 
-const NIC_OPTIONS: ReadonlySet<unknown> = new Set(['network', 'nictype', 'parent', 'hwaddr', 'ipv4.address', 'ipv6.address']);
+const NIC_OPTIONS: ReadonlySet<unknown> = new Set([
+  'network',
+  'nictype',
+  'parent',
+  'hwaddr',
+  'ipv4.address',
+  'ipv6.address',
+  'dns.aliases',
+]);
 
 /** By table: the instances whose ports may depend on a row. */
 const INSTANCES_OF: Readonly<Record<string, (view: View, row: Row) => number[]>> = {

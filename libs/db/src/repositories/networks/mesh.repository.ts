@@ -23,6 +23,8 @@ export interface MeshPortRecord {
   readonly name: string;
   /** The DNS label of the instance's project. Empty in the network's own project. */
   readonly subdomain: string;
+  /** The NIC's `dns.aliases`. */
+  readonly aliases: string;
   readonly hwaddr: string;
   readonly ipv4: string | null;
   readonly ipv6: string | null;
@@ -61,7 +63,7 @@ export const findMeshById = (view: View, id: number): MeshRecord | undefined => 
 export const listMeshNodes = (view: View, networkId: number): number[] =>
   view.all<{ id: number }>('SELECT node_id AS id FROM networks_nodes WHERE network_id = ? ORDER BY node_id', networkId).map(({ id }) => id);
 
-const PORTS = `SELECT network_id AS networkId, node_id AS nodeId, instance_id AS instanceId, device, name, subdomain, hwaddr, ipv4, ipv6
+const PORTS = `SELECT network_id AS networkId, node_id AS nodeId, instance_id AS instanceId, device, name, subdomain, aliases, hwaddr, ipv4, ipv6
   FROM mesh_ports`;
 
 /** The ports of a network's NICs. @param hwaddrs Default: all. */
@@ -94,13 +96,14 @@ export const listPortAddresses = (view: View, networkId: number, column: 'ipv4' 
     .map(({ address }) => address);
 
 /** Inserts a port, or replaces the one with its MAC address. */
-export function putPort(tx: Tx, { networkId, hwaddr, nodeId, instanceId, device, name, subdomain, ipv4, ipv6 }: MeshPortRecord): void {
-  const values = [nodeId, instanceId, device, name, subdomain, ipv4, ipv6, networkId, hwaddr];
-  const columns = 'node_id, instance_id, device, name, subdomain, ipv4, ipv6';
-  if (tx.run(`UPDATE mesh_ports SET (${columns}) = (?, ?, ?, ?, ?, ?, ?) WHERE network_id = ? AND hwaddr = ?`, ...values).changes > 0)
+export function putPort(tx: Tx, port: MeshPortRecord): void {
+  const { networkId, hwaddr, nodeId, instanceId, device, name, subdomain, aliases, ipv4, ipv6 } = port;
+  const values = [nodeId, instanceId, device, name, subdomain, aliases, ipv4, ipv6, networkId, hwaddr];
+  const columns = 'node_id, instance_id, device, name, subdomain, aliases, ipv4, ipv6';
+  if (tx.run(`UPDATE mesh_ports SET (${columns}) = (?, ?, ?, ?, ?, ?, ?, ?) WHERE network_id = ? AND hwaddr = ?`, ...values).changes > 0)
     return;
   tx.run(
-    `INSERT INTO mesh_ports (id, ${columns}, network_id, hwaddr) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+    `INSERT INTO mesh_ports (id, ${columns}, network_id, hwaddr) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
     tx.nextId('mesh_ports'),
     ...values,
   );

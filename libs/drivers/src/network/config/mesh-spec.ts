@@ -14,6 +14,8 @@ export interface MeshPort extends MeshAddresses {
   readonly name: string;
   /** The DNS label of the instance's project. Empty in the network's own project. */
   readonly subdomain: string;
+  /** Further names, separated by commas. */
+  readonly aliases: string;
 }
 
 /** A member with its own addresses in the network. */

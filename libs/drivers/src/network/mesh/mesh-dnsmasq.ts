@@ -6,6 +6,7 @@ import { macTags, nicOptions } from '../bridge/project-names.js';
 import { gatewayText, usesDnsmasq } from '../config/bridge-settings.js';
 import type { MeshPort } from '../config/mesh-spec.js';
 import { projectSearch } from '../config/project-search.js';
+import { namesOfPort } from './mesh-names.js';
 import { addressesOf, type MeshPlan } from './mesh-plan.js';
 
 /** A reload takes about 0.04 ms for each port, in which DNS does not answer. These pauses keep that below a hundredth of the time. */
@@ -110,15 +111,13 @@ export class MeshDnsmasq {
     return [...(this.shards.get(shard)?.values() ?? [])].sort().join('');
   }
 
-  /** No name is without a domain: a guest of one project would find an instance of a different one by it (decision 73). */
   private namesOf(port: MeshPort): string {
     const { settings, spec } = this.plan;
     const { domain, mode } = settings.dns;
     if (mode === 'none') return '';
-    const { name, subdomain } = port;
-    const domains = subdomain !== '' ? [`${subdomain}.${domain}`] : [domain, ...(spec.project === 'default' ? [`default.${domain}`] : [])];
+    const names = namesOfPort(port, domain, spec.project).join(' ');
     return addressesOf(port)
-      .map((address) => `${address} ${domains.map((one) => `${name}.${one}`).join(' ')}\n`)
+      .map((address) => `${address} ${names}\n`)
       .join('');
   }
 
