@@ -108,7 +108,7 @@ int main(int argc, char **argv)
 		const char *name;
 		unsigned long (*run)(unsigned long steps);
 	} targets[] = { { "sftp", fuzz_sftp }, { "dhcp", fuzz_dhcp }, { "vsock", fuzz_vsock }, { "proxy", fuzz_proxy },
-			{ "intercept", fuzz_intercept } };
+			{ "intercept", fuzz_intercept }, { "dns", fuzz_dns } };
 
 	for (size_t i = 0; argc == 5 && i < COUNT(targets); i++) {
 		if (strcmp(argv[1], targets[i].name) != 0)

@@ -28,6 +28,7 @@ size_t open_descriptor_count(const char *kind);
 /* Each returns how often it reached the deepest code it is after: a run that reaches nothing proves nothing. */
 unsigned long fuzz_sftp(unsigned long steps);
 unsigned long fuzz_dhcp(unsigned long steps);
+unsigned long fuzz_dns(unsigned long steps);
 unsigned long fuzz_vsock(unsigned long steps);
 unsigned long fuzz_proxy(unsigned long steps);
 unsigned long fuzz_intercept(unsigned long steps);

@@ -15,6 +15,7 @@ const PARSERS = [
   'dhcp-v4',
   'dhcp-v6',
   'dhcp-lease',
+  'dns-message',
   'vhost-user',
   'vsock-device',
   'proxy-relay',
@@ -50,8 +51,8 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-const RUNS = Object.entries({ sftp: 40_000, dhcp: 100_000, vsock: 100_000, proxy: 40_000, intercept: 20_000 }).flatMap(([target, steps]) =>
-  SEEDS.map((seed) => ({ target, seed, steps })),
+const RUNS = Object.entries({ sftp: 40_000, dhcp: 100_000, dns: 100_000, vsock: 100_000, proxy: 40_000, intercept: 20_000 }).flatMap(
+  ([target, steps]) => SEEDS.map((seed) => ({ target, seed, steps })),
 );
 
 test.each(RUNS)('$target survives $steps steps of hostile input with seed $seed', ({ target, seed, steps }) => {

@@ -160,13 +160,18 @@ static void take_lease(struct interface *interface, struct bytes message)
 {
 	struct bytes mask = option(message, MASK), time = option(message, LEASE_TIME), servers = option(message, DNS);
 	struct bytes search = option(message, SEARCH), domain = option(message, DOMAIN);
+	struct bytes router = option(message, ROUTER), gateway = router.size >= 4 ? router : option(message, SERVER);
 	struct resolver *resolver = &interface->v4.resolver;
 	int prefix = mask.size == 4 ? __builtin_popcount(be_number(mask.data, 4)) : 32;
 
 	if (!lease_apply(interface, &interface->v4, AF_INET, message.data + AT_YOUR_ADDRESS, prefix,
 			 time.size == 4 ? be_number(time.data, 4) : FOREVER))
 		return;
-	set_routes(interface, option(message, ROUTER), option(message, ROUTES));
+	set_routes(interface, router, option(message, ROUTES));
+	if (gateway.size >= 4)
+		memcpy(interface->gateway, gateway.data, 4);
+	*interface->named.search = '\0';
+	resolver_add_name(&interface->named, (const char *)domain.data, domain.size);
 	memset(resolver, 0, sizeof(*resolver));
 	resolver_add_servers(resolver, interface, AF_INET, servers.data, servers.size);
 	resolver_add_names(resolver, search.data, search.size);

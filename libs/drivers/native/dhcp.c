@@ -1,11 +1,16 @@
 /*
- * dhcp RECORD LOG ORDER RESOLV-CONF HOSTNAME SERVERS SEARCH DOMAIN [INTERFACE IPV4 GATEWAY4 IPV6 GATEWAY6]...
+ * dhcp [OPTION]... RECORD LOG ORDER RESOLV-CONF HOSTNAME SERVERS SEARCH DOMAIN [INTERFACE IPV4 GATEWAY4 IPV6 GATEWAY6]...
  *
  * Configures the network of the application container whose first process is LXC_PID, and keeps its leases until that process ends.
  * It returns when the static addresses are set, and goes on in the background, where it does not depend on the daemon.
  *
  * An address is "auto", "none" or in CIDR form; a gateway is "auto", "none" or an address. SERVERS and SEARCH are lists with spaces:
  * unless empty, they replace what the network offers. RECORD gets its process. ORDER is the file that init.c waits on.
+ *
+ * --hosts=FILE --template=FILE   see dhcp-hosts.c
+ * --options=LIST                 further options for RESOLV-CONF
+ * --resolver                     see dns-resolver.c
+ * --mesh=LIST                    the interfaces on mesh networks
  *
  * The container and its neighbours can send it any packet. So it can open no file once it listens, and has one capability: to
  * configure the container's network. It joins no other namespace than that and the user namespace, so the container cannot see it.
@@ -30,6 +35,7 @@
 #include <unistd.h>
 
 #include "dhcp.h"
+#include "dns.h"
 #include "sidecar.h"
 
 enum { RECORD = 2, LOG, ORDER, RESOLV_CONF, HOSTNAME, SERVERS, SEARCH, DOMAIN, FIRST_INTERFACE, WORDS_EACH = 5 };
@@ -46,6 +52,12 @@ enum {
 
 static struct interface *interfaces;
 static int interface_count;
+
+/* An empty text if it is not given. The saved arguments of earlier releases have none. */
+static struct {
+	const char *hosts, *template, *resolver_options, *mesh;
+	bool has_resolver;
+} options = { "", "", "", "", false };
 
 static int open_file(const char *path, int flags)
 {
@@ -76,18 +88,55 @@ static bool is(const char *word, const char *other)
 	return strcmp(word, other) == 0;
 }
 
-static void set_static(const struct interface *interface, int family, char *address, const char *gateway)
+static void take_value(const char *word, const char *name, const char **value)
 {
+	if (strncmp(word, name, strlen(name)) == 0)
+		*value = word + strlen(name);
+}
+
+/* Returns their number. */
+static int take_options(char **words)
+{
+	int count = 0;
+
+	for (; words[count] != NULL && strncmp(words[count], "--", 2) == 0; count++) {
+		take_value(words[count], "--hosts=", &options.hosts);
+		take_value(words[count], "--template=", &options.template);
+		take_value(words[count], "--options=", &options.resolver_options);
+		take_value(words[count], "--mesh=", &options.mesh);
+		options.has_resolver |= is(words[count], "--resolver");
+	}
+	return count;
+}
+
+static bool has_word(const char *list, const char *word)
+{
+	for (size_t length; (length = strcspn(list += strspn(list, " "), " ")) > 0; list += length) {
+		if (length == strlen(word) && memcmp(list, word, length) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void set_static(struct interface *interface, int family, char *address, const char *gateway)
+{
+	struct client *client = family == AF_INET ? &interface->v4 : &interface->v6;
 	char *slash = strchr(address, '/');
-	uint8_t bytes[16];
+	uint8_t bytes[16] = { 0 };
 
 	if (slash == NULL)
 		return;
 	*slash = '\0';
 	if (inet_pton(family, address, bytes) != 1 || address_set(interface->index, family, bytes, (int)number_of(slash + 1, "prefix"), FOREVER) < 0)
 		fail("%s: set the address %s", interface->name, address);
-	if (inet_pton(family, gateway, bytes) == 1 && route_set(interface, family, NULL, 0, bytes) < 0)
+	memcpy(client->address, bytes, sizeof(bytes));
+	client->is_bound = true;
+	if (inet_pton(family, gateway, bytes) != 1)
+		return;
+	if (route_set(interface, family, NULL, 0, bytes) < 0)
 		fail("%s: set the gateway %s", interface->name, gateway);
+	if (family == AF_INET)
+		memcpy(interface->gateway, bytes, sizeof(interface->gateway));
 }
 
 /* LXC leaves the loopback interface down in a container without NICs, and a NIC that is added later is down too. */
@@ -110,6 +159,7 @@ static bool set_up(struct interface *interface, char **words, int sock)
 	struct client idle = { .socket = -1, .due_ms = NEVER, .pause_ms = PAUSE_MS_FIRST };
 
 	interface->name = words[0];
+	interface->is_mesh = has_word(options.mesh, words[0]);
 	interface->index = (int)if_nametoindex(words[0]);
 	snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", words[0]);
 	if (interface->index == 0 || ioctl(sock, SIOCGIFHWADDR, &request) < 0)
@@ -171,8 +221,9 @@ static void write_resolv_conf(int fd, char **argv)
 	static char written[8192];
 	char servers[512] = " ", search[1024] = " ", text[sizeof(written)];
 	int used = 0;
+	const char *fixed = options.has_resolver ? DNS_ADDRESS : argv[SERVERS];
 
-	add_words(servers, sizeof(servers), argv[SERVERS]);
+	add_words(servers, sizeof(servers), fixed);
 	/* The last of the lines "domain" and "search" counts, so the domain is searched too. */
 	add_words(search, sizeof(search), argv[DOMAIN]);
 	add_words(search, sizeof(search), argv[SEARCH]);
@@ -181,7 +232,7 @@ static void write_resolv_conf(int fd, char **argv)
 		const struct resolver *sources[] = { &interface->v4.resolver, &interface->v6.resolver, &interface->advertised };
 		const struct resolver *source = sources[i / interface_count];
 
-		for (int server = 0; server < SERVERS_MAX && *argv[SERVERS] == '\0'; server++)
+		for (int server = 0; server < SERVERS_MAX && *fixed == '\0'; server++)
 			add_words(servers, sizeof(servers), source->servers[server]);
 		if (*argv[SEARCH] == '\0')
 			add_words(search, sizeof(search), source->search);
@@ -192,7 +243,7 @@ static void write_resolv_conf(int fd, char **argv)
 		used += sprintf(text + used, "domain %.255s\n", argv[DOMAIN]);
 	if (search[1] != '\0')
 		used += sprintf(text + used, "search%.*s\n", (int)strlen(search) - 1, search);
-	used += sprintf(text + used, "options edns0\n");
+	used += sprintf(text + used, "options edns0%s%.512s\n", *options.resolver_options == '\0' ? "" : " ", options.resolver_options);
 	if (is(text, written))
 		return;
 	/* In place: the container has this very file mounted. */
@@ -236,7 +287,7 @@ static long long earlier(long long a, long long b)
 
 static void serve(const struct task *init, int order, int resolv_conf, char **argv)
 {
-	struct pollfd *waits = calloc((size_t)interface_count * 3 + 1, sizeof(*waits));
+	struct pollfd *waits = calloc((size_t)interface_count * 3 + 1 + DNS_WAITS_MAX, sizeof(*waits));
 	long long ready_by = uptime_ms() + READY_WAIT_MS;
 
 	if (waits == NULL)
@@ -254,7 +305,12 @@ static void serve(const struct task *init, int order, int resolv_conf, char **ar
 			*wait++ = (struct pollfd){ .fd = one->v6.socket, .events = POLLIN };
 			*wait++ = (struct pollfd){ .fd = one->adverts, .events = POLLIN };
 		}
+		struct pollfd *queries = wait;
+
+		if (options.has_resolver)
+			wait += dns_waits(queries, &next);
 		write_resolv_conf(resolv_conf, argv);
+		hosts_write(interfaces, interface_count);
 		if (ready_by != NEVER && (are_bound || uptime_ms() >= ready_by)) {
 			if (!are_bound)
 				complain("no DHCP server answered in %d s; the command starts without an IPv4 address", READY_WAIT_MS / 1000);
@@ -272,6 +328,8 @@ static void serve(const struct task *init, int order, int resolv_conf, char **ar
 			receive(&waits[2 + i * 3], &interfaces[i], dhcp6_take);
 			receive(&waits[3 + i * 3], &interfaces[i], adverts_take);
 		}
+		if (options.has_resolver)
+			dns_serve(queries);
 	}
 }
 
@@ -296,9 +354,12 @@ static int detach(void)
 int command_dhcp(int argc, char **argv)
 {
 	struct task init;
+	int option_count = take_options(argv + RECORD);
 
+	argc -= option_count;
+	argv += option_count;
 	if (argc < FIRST_INTERFACE || (argc - FIRST_INTERFACE) % WORDS_EACH != 0 || getenv("LXC_PID") == NULL) {
-		complain("usage: dhcp RECORD LOG ORDER RESOLV-CONF HOSTNAME SERVERS SEARCH DOMAIN [INTERFACE IPV4 GATEWAY4 IPV6 GATEWAY6]...");
+		complain("usage: dhcp [OPTION]... RECORD LOG ORDER RESOLV-CONF HOSTNAME SERVERS SEARCH DOMAIN [INTERFACE IPV4 GATEWAY4 IPV6 GATEWAY6]...");
 		return 2;
 	}
 	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
@@ -309,6 +370,8 @@ int command_dhcp(int argc, char **argv)
 		dup2(log, stream);
 	int order = open_file(argv[ORDER], 0), resolv_conf = open_file(argv[RESOLV_CONF], 0);
 
+	if (*options.hosts != '\0')
+		hosts_open(options.hosts, options.template);
 	task_record_self(argv[RECORD]);
 	if (task_open(&init, pid, task_start_time(pid)) < 0 || setns(init.pidfd, CLONE_NEWNET) < 0)
 		fail("join the network of the container");
@@ -325,6 +388,8 @@ int command_dhcp(int argc, char **argv)
 			complain("%s: the container has no such interface", argv[word]);
 	}
 	close(sock);
+	if (options.has_resolver)
+		dns_open(interfaces, interface_count, argv[SERVERS]);
 	drop_privileges(&init, strdup(argv[RECORD]));
 	if (write(parent, "", 1) != 1)
 		fail("report the start");

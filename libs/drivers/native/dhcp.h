@@ -40,7 +40,12 @@ struct interface {
 	int index;
 	/* Default routes of earlier interfaces win. */
 	int rank;
+	bool is_mesh;
 	uint8_t mac[6];
+	/* The IPv4 router, or the DHCP server if there is no router. All 0 until it is known. */
+	uint8_t gateway[4];
+	/* Its `search` is the domain that DHCP has given. */
+	struct resolver named;
 	struct client v4, v6;
 	/* Router advertisements: their socket, their DNS options, and whether they ask for an address by DHCPv6. */
 	int adverts;
@@ -76,6 +81,10 @@ void resolver_add_servers(struct resolver *resolver, const struct interface *int
 /* `list` has names as DNS packets do. */
 void resolver_add_names(struct resolver *resolver, const uint8_t *list, size_t size);
 void resolver_add_name(struct resolver *resolver, const char *name, size_t size);
+
+/* dhcp-hosts.c */
+void hosts_open(const char *path, const char *template_path);
+void hosts_write(const struct interface *interfaces, int count);
 
 /* dhcp-netlink.c. These return -1 with errno. */
 int netlink_open(void);

@@ -57,6 +57,13 @@ test('the operator of an instance attaches only volumes on which it is operator'
   expect(await operator.errorOf('PATCH', path, { devices: { data: disk('granted') } })).toBe('');
 });
 
+test('sharing the network of a different instance takes the right to run commands in it', async () => {
+  const operator = await operatorOf('sharing', {}, { role: 'viewer', type: 'project', name: 'default' });
+  await slice.ok('POST', '/1.0/profiles', { name: 'shares', config: { 'oci.network': 'instance:source' } });
+  for (const body of [{ config: { 'oci.network': 'instance:source' } }, { profiles: ['default', 'shares'] }])
+    expect(await operator.errorOf('PATCH', '/1.0/instances/sharing', body)).toMatch(/^This needs the role .* on instance "source"/);
+});
+
 test('an attached volume stays usable, but neither becomes writable nor comes back with a snapshot', async () => {
   const operator = await operatorOf('kept', { data: disk('private', { readonly: 'true' }) });
   const path = '/1.0/instances/kept';

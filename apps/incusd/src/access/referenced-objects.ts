@@ -1,4 +1,5 @@
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { networkOwnerOf } from '@incus/api/instances/oci-network.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { findNetwork } from '@incus/db/repositories/networks/networks.repository.js';
@@ -17,6 +18,7 @@ import { isDependentDisk } from '@incus/api/devices/devices.js';
 export interface DeviceOwner {
   /** Its own, without those of its profiles. */
   readonly devices: DevicesMap;
+  readonly config: ConfigMap;
   readonly profiles?: readonly string[];
 }
 
@@ -24,7 +26,7 @@ type Device = DevicesMap[string];
 type Usable = 'image' | 'network' | 'network_acl' | 'network_zone' | 'profile';
 
 /**
- * Checks the caller's rights on the profiles, custom volumes, networks and ACLs that an instance or profile starts to use.
+ * Checks the caller's rights on the profiles, custom volumes, networks, ACLs and instances that an instance or profile starts to use.
  *
  * @param before Its current state in the same project. References that it has already are not checked.
  * @throws Fault `forbidden`
@@ -37,6 +39,9 @@ export function demandReferences(view: View, caller: Caller, project: string, af
   for (const name of added(devices.flatMap(networksOf), known.flatMap(networksOf)))
     if (findNetwork(view, '', networkProject, name) !== undefined) demandUse(view, caller, 'network', project, name);
   for (const name of added(devices.flatMap(aclsOf), known.flatMap(aclsOf))) demandUse(view, caller, 'network_acl', project, name);
+  // A container can reach the loopback services of the instance whose network it shares, and change its routes.
+  for (const name of added(networkOwners(view, project, after), before === undefined ? [] : networkOwners(view, project, before)))
+    demand(caller, 'can_exec', { type: 'instance', project, name });
   const own = new Set(Object.values(after.devices));
   const attached = new Set(known.filter(isVolume).flatMap((disk) => [accessOf(disk), accessOf({ ...disk, readonly: 'true' })]));
   for (const disk of devices.filter((device) => isVolume(device) && !attached.has(accessOf(device)))) {
@@ -94,11 +99,18 @@ function homeOf(view: View, name: string, feature: ProjectFeature): string {
 }
 
 /** Skips missing profiles, which the configuration checks refuse. */
-function expandedDevices(view: View, project: string, { devices, profiles = [] }: DeviceOwner): Device[] {
+function layersOf(view: View, project: string, owner: DeviceOwner): DeviceOwner[] {
   const home = homeOf(view, project, 'profiles');
-  const layers = profiles.filter((name) => profileExists(view, home, name)).map((name) => getProfileDefinition(view, home, name).devices);
-  return [...new Map([...layers, devices].flatMap((layer) => Object.entries(layer))).values()];
+  const profiles = (owner.profiles ?? []).filter((name) => profileExists(view, home, name));
+  return [...profiles.map((name) => getProfileDefinition(view, home, name)), owner];
 }
+
+const expandedDevices = (view: View, project: string, owner: DeviceOwner): Device[] => [
+  ...new Map(layersOf(view, project, owner).flatMap(({ devices }) => Object.entries(devices))).values(),
+];
+
+const networkOwners = (view: View, project: string, owner: DeviceOwner): string[] =>
+  layersOf(view, project, owner).flatMap(({ config }) => networkOwnerOf(config) ?? []);
 
 const added = (after: readonly string[], before: readonly string[]): ReadonlySet<string> => {
   const known = new Set(before);

@@ -1,7 +1,7 @@
 /** The keys for the names and the network namespace of application containers. */
 import { parseIp } from '../values/address.js';
 import type { ConfigMap } from '../values/config-map.js';
-import { listItems, quote } from '../values/go-text.js';
+import { isTrue, listItems, quote } from '../values/go-text.js';
 import { guarded, type KeyRules, safe } from '../values/key-rules.js';
 import { type Check, isBool, listOf, optional } from '../values/value-checks.js';
 import { lowLevelUnless } from './instance-guards.js';
@@ -17,6 +17,19 @@ export const networkOwnerOf = (config: Readonly<ConfigMap>): string | undefined 
 
 export const hostEntries = (value: string | undefined): (readonly [name: string, address: string])[] =>
   listItems(value).map((item) => [item.slice(0, item.indexOf('=')), item.slice(item.indexOf('=') + 1)]);
+
+/** Why the rest of a container's configuration does not fit its `oci.network`. @param nic The name of one of its NICs, if it has any. */
+export function sharedNetworkError(config: Readonly<ConfigMap>, nic: string | undefined): string | undefined {
+  const value = config['oci.network'];
+  if (!value) return undefined;
+  if (nic !== undefined)
+    return `A container with oci.network cannot have NIC ${quote(nic)}. Remove it, or hide it with a device of type "none"`;
+  const refused =
+    value === 'host' ? /^(oci\.dns\.resolver$|linux\.sysctl\.net\.)/ : /^(oci\.(dns\.|hosts$|hostname$)|linux\.sysctl\.net\.)/;
+  const isSet = (key: string): boolean => (key === 'oci.dns.resolver' ? isTrue(config[key]) : config[key] !== '');
+  const key = Object.keys(config).find((one) => refused.test(one) && isSet(one));
+  return key && `${quote(key)} cannot be used with oci.network=${value}, because that network is not the container's own. Unset it`;
+}
 
 const atMost =
   (length: number, check: Check): Check =>

@@ -156,6 +156,7 @@ function warnAbout(instance: Instance, architecture: string): void {
   if (architecture !== '' && architecture !== instance.architecture)
     printWarning(`The input names the architecture ${architecture}, but the instance has that of its image, ${instance.architecture}`);
   if (Object.values(instance.expanded_devices ?? {}).some((device) => device['type'] === 'nic')) return;
+  if (instance.expanded_config?.['oci.network']) return;
   printError(`
 The instance you are starting doesn't have any network attached to it.
   To create a new network, use: incus network create

@@ -83,7 +83,7 @@ export class NewInstances {
     const type = wanted.type === 'virtual-machine' ? wanted.type : (image?.type ?? 'container');
     const profiles = wanted.profiles ?? image?.profiles ?? ['default'];
     return scene.read((view) => {
-      demandReferences(view, scene.callerOf(wanted), project, { devices, profiles });
+      demandReferences(view, scene.callerOf(wanted), project, { config: wanted.config, devices, profiles });
       const contents = requestedProfiles(view, effectiveProject(view, project, 'profiles'), profiles);
       const own = withImageDefaults(wanted, contents, image);
       const allowed = wanted.architecture === '' ? architectures : [wanted.architecture];

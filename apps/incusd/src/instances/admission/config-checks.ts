@@ -7,6 +7,8 @@ import { withErrorPrefix } from '../devices/validation-errors.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { validateDevices } from '@incus/api/devices/device-config.js';
 import { keysOfType, validateInstanceConfig, yamlDocuments } from '@incus/api/instances/instance-config.js';
+import { sharedNetworkError } from '@incus/api/instances/oci-network.js';
+import { attachedNics } from '../devices/nic/nic-selectors.js';
 import { changedValues } from '@incus/api/values/stored-values.js';
 import { readDocument, SHORT_DOCUMENT_MAX } from '@incus/drivers/documents/read-document.js';
 import { READERS } from '@incus/drivers/documents/readers.js';
@@ -204,6 +206,8 @@ function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, i
   validateInstanceConfig(type, given.own.config, { isExpanded: false, stored, ...(isArriving === true ? {} : { yamlError }) });
   // Documents of profiles were checked when they were written.
   validateInstanceConfig(type, given.expanded.config, { isExpanded: true, stored });
+  const networkError = sharedNetworkError(keysOfType(type, given.expanded.config), attachedNics(given.expanded.devices)[0]?.[0]);
+  if (networkError !== undefined) throw invalid(networkError);
   refuseUnsupported(keysOfType(type, changedValues(given.expanded.config, stored)), type);
   if (isArriving !== true) requireUsableMemory(type, keysOfType(type, given.expanded.config), stored);
 }

@@ -54,7 +54,7 @@ export class CreatePlanner {
       const project = projectOf(view, caller.project);
       const { profileProject } = requireFreeName(view, project.name, name);
       const profileNames = post.profiles ?? image?.profiles ?? ['default'];
-      demandReferences(view, caller, project.name, { devices: post.devices, profiles: profileNames });
+      demandReferences(view, caller, project.name, { config: post.config, devices: post.devices, profiles: profileNames });
       const profiles = requestedProfiles(view, profileProject, profileNames);
       const keys = imageKeys === undefined ? post.config : withImageKeys(post.config, profiles, this.checks.readableByMembers(imageKeys));
       const own = withImageDefaults({ ...post, config: keys, devices: { ...post.devices, ...disks } }, profiles, image);

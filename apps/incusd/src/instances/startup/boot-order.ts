@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { networkOwnerOf } from '@incus/api/instances/oci-network.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
@@ -82,7 +83,10 @@ export class BootOrder {
   /** Does not wait for what follows a delay in a restricted project: the server is ready without it. @param start Must not throw. */
   start(instances: readonly InstanceRecord[], stopping: AbortSignal, start: Work): Promise<void> {
     const run = async (batch: readonly InstanceRecord[], onDelay: () => void): Promise<void> => {
-      await Promise.all(batch.map((one) => this.scheduler.run('autostart', { owner: one.project }, () => start(one))));
+      // A container that uses the network of a different one needs that one to run.
+      const isSharing = ({ expandedConfig }: InstanceRecord): boolean => networkOwnerOf(expandedConfig) !== undefined;
+      for (const group of [batch.filter((one) => !isSharing(one)), batch.filter(isSharing)])
+        await Promise.all(group.map((one) => this.scheduler.run('autostart', { owner: one.project }, () => start(one))));
       const ms = delayMs(batch.at(-1));
       if (ms <= 0) return;
       onDelay();

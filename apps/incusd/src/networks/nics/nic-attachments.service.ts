@@ -2,13 +2,14 @@ import { readFile } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
-import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import type { InstanceStateNetworkAddress } from '@incus/api/instances/instance-state.js';
 import { usesOpenVSwitch } from '@incus/api/networks/network-types.js';
 import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
 import { findNetwork, getNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
 import { capabilitiesOf, getNetworkType } from '@incus/drivers/network/registry.js';
 import { aclPolicy } from '@incus/drivers/network/firewall/acl-rules.js';
 import { bridgeSettings, serverAddresses } from '@incus/drivers/network/config/bridge-settings.js';
@@ -44,6 +45,7 @@ export interface NicAttachment {
   readonly openVSwitch?: string;
   /** The port needs hairpin mode, because the network has forwards. */
   readonly hairpin: boolean;
+  readonly mesh?: NonNullable<NicSpec['mesh']>;
 }
 
 /** What networks offer to the NICs of instances. */
@@ -204,7 +206,9 @@ export class NicAttachments {
     const hairpin = hasListeners && (isFiltered || (await filtersBridges(4)) || (await filtersBridges(6)));
     // The MTU of a mesh network follows the members' interfaces. A tap device or a hot-plugged NIC would get 1500.
     const followed = capabilitiesOf(network).portsInDatabase ? await mtuOf(parent) : undefined;
-    return { parent, mtu: mtu === '' ? followed : Number(mtu), network: name, hairpin };
+    const mesh = { isEnclosed: isFalse(config['ipv4.routing']), hasNat: isTrue(config['ipv4.nat']) };
+    const attachment = { parent, mtu: mtu === '' ? followed : Number(mtu), network: name, hairpin };
+    return capabilitiesOf(network).portsInDatabase ? { ...attachment, mesh } : attachment;
   }
 
   private named(view: View, project: string, name: string): NetworkRecord {

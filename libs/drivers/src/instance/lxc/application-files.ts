@@ -16,6 +16,7 @@ export interface ApplicationFiles {
   /** The directory of those that only the host reads. */
   readonly run: string;
   readonly haltSignal: string;
+  readonly hostsTemplate: string;
   /** The process of the DHCP client. */
   readonly dhcpRecord: string;
   /** Its arguments, as JSON, to start it again. */
@@ -29,6 +30,7 @@ export function applicationFilesOf(paths: Readonly<Record<'devicesDir' | 'runDir
   return {
     ...{ shown, init: file('init'), order: file('order'), hosts: file('hosts'), hostname: file('hostname'), resolvConf: file('resolv') },
     ...{ run, haltSignal: join(run, 'halt-signal'), dhcpRecord: join(run, 'dhcp'), dhcpLog: join(paths.logDir, key, 'dhcp.log') },
+    hostsTemplate: join(run, 'hosts.template'),
     dhcpArguments: join(run, 'dhcp.json'),
   };
 }

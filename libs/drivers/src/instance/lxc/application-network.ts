@@ -1,6 +1,7 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
-import { listItems } from '@incus/api/values/go-text.js';
+import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { inRouteOrder } from '../spec/default-route.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { FamilyAddressing, NicSpec } from '../spec/nic.js';
 import type { ApplicationFiles } from './application-files.js';
@@ -9,8 +10,13 @@ import type { ApplicationFiles } from './application-files.js';
 export function dhcpCommand(sidecarPath: string, files: ApplicationFiles, { name, config, nics }: ContainerSpec): [string, ...string[]] {
   const dns = ['nameservers', 'search', 'domain'].map((key) => listItems(config[`oci.dns.${key}`]).join(' '));
   // LXC sets the addresses of the other kinds.
-  const interfaces = nics.filter(({ routed }) => routed === undefined).flatMap(interfaceWords);
-  return [sidecarPath, 'dhcp', files.dhcpRecord, files.dhcpLog, files.order, files.resolvConf, name, ...dns, ...interfaces];
+  const interfaces = inRouteOrder(nics.filter(({ routed }) => routed === undefined)).flatMap(interfaceWords);
+  const options = [
+    ...[`--hosts=${files.hosts}`, `--template=${files.hostsTemplate}`, `--options=${listItems(config['oci.dns.options']).join(' ')}`],
+    `--mesh=${nics.flatMap((nic) => (nic.mesh === undefined ? [] : [nic.name])).join(' ')}`,
+    ...(isTrue(config['oci.dns.resolver']) ? ['--resolver'] : []),
+  ];
+  return [sidecarPath, 'dhcp', ...options, files.dhcpRecord, files.dhcpLog, files.order, files.resolvConf, name, ...dns, ...interfaces];
 }
 
 const interfaceWords = ({ name, addressing }: NicSpec): string[] => [

@@ -10,6 +10,7 @@ import { hostIdOf } from '../spec/id-range.js';
 import type { ApplicationSpec, ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { type ApplicationFiles, INIT_PATH } from './application-files.js';
+import { prepareNames } from './application-names.js';
 import { signalNumber } from './halt-signal.js';
 import { parseRawLxc, PRIVILEGED_DROPS } from './lxc-config.js';
 
@@ -31,6 +32,7 @@ export async function prepareApplication(
 ): Promise<ContainerSpec> {
   const order = orderOf(spec, application);
   await Promise.all([mkdir(files.shown, { recursive: true, mode: 0o711 }), mkdir(files.run, { recursive: true, mode: 0o700 })]);
+  const names = await prepareNames(spec, files);
   const write = (path: string, text: string): Promise<void> => writeFile(path, text).then(() => chmod(path, 0o644));
   await Promise.all([
     // A copy, because root of a privileged container could overwrite the program that runs as its first process.
@@ -39,12 +41,11 @@ export async function prepareApplication(
     writeFile(files.order, order, { mode: 0o600 })
       .then(() => chown(files.order, 0, hostIdOf(spec.idmap, 'gid', 0) ?? 0))
       .then(() => chmod(files.order, 0o640)),
-    write(files.hosts, hostsOf(spec.name)),
-    write(files.hostname, `${spec.name}\n`),
-    write(files.resolvConf, ''),
+    ...(['hosts', 'hostname', 'resolvConf'] as const).map((file) => write(files[file], names[file])),
     getsStopSignal(application) ? writeFile(files.haltSignal, String(stopSignalOf(application))) : undefined,
   ]);
-  const network = { '/etc/hosts': files.hosts, '/etc/hostname': files.hostname, '/etc/resolv.conf': files.resolvConf };
+  const { hosts, resolvConf } = spec.sharedNetwork?.kind === 'instance' ? spec.sharedNetwork : files;
+  const network = { '/etc/hosts': hosts, '/etc/hostname': files.hostname, '/etc/resolv.conf': resolvConf };
   // A disk device at the same path wins.
   const own = Object.entries(network).filter(([target]) => !spec.mounts.some((mount) => mount.target === target));
   if (spec.rootReadonly) await makeMountPoints(spec.rootfsPath, Object.keys(network));
@@ -94,7 +95,8 @@ function orderOf(spec: ContainerSpec, application: ApplicationSpec): string {
   const options = `${application.noNewPrivileges === true ? 'n' : ''}${application.readonlyRoot === true ? 'r' : ''}`;
   const process = [uid, gid, mapped.join(','), cwd, stopSignalOf(application), role, boundingSet(spec, application), options];
   const fields = [...process, variables.length, ...variables, ...command];
-  return `00${fields.map((field) => `${field}\0`).join('')}`;
+  // No DHCP client reports a shared network as ready.
+  return `0${spec.sharedNetwork === undefined ? 0 : 1}${fields.map((field) => `${field}\0`).join('')}`;
 }
 
 function boundingSet({ privileged, config }: ContainerSpec, { capabilities }: ApplicationSpec): bigint {
@@ -113,15 +115,13 @@ const rangesOf = ({ idmap }: ContainerSpec, kind: 'uid' | 'gid'): ContainerSpec[
 
 /** As in Docker, every user may ping and listen on low ports. */
 function sysctlsOf(spec: ContainerSpec): Record<string, string> {
+  if (spec.sharedNetwork !== undefined) return {};
   const last = spec.privileged ? GID_MAX : Math.max(0, ...rangesOf(spec, 'gid').map(({ containerId, count }) => containerId + count - 1));
   return {
     'linux.sysctl.net.ipv4.ip_unprivileged_port_start': '0',
     'linux.sysctl.net.ipv4.ping_group_range': `0 ${Math.min(last, GID_MAX)}`,
   };
 }
-
-const hostsOf = (name: string): string =>
-  `127.0.0.1\tlocalhost\n127.0.1.1\t${name}\n::1\tlocalhost ip6-localhost ip6-loopback\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n`;
 
 const fileMount = (source: string, target: string): MountSpec => ({
   ...{ device: target, source, target, readonly: true, recursive: false, isFile: true, idmapped: false, options: [] },

@@ -11,6 +11,8 @@ import type { CgroupLayout } from '../../host/kernel/cgroup.js';
 import type { CgroupSetting } from './lxc-limits.js';
 import { INIT_PATH } from './application-files.js';
 import { outputLimits } from './output-log.js';
+import { hostnameOf } from './application-names.js';
+import { needsHostSysfs, sharedNetworkLines } from './shared-network.js';
 import { bpffsArguments, delegatesBpf } from './bpf-delegation.js';
 
 /** The facts about the host that the configuration depends on. They are passed in, so that rendering is pure. */
@@ -109,7 +111,8 @@ export function renderLxcConfig(input: LxcConfigInput): string {
     ...rootLines(spec),
     ...spec.mounts.flatMap((mount): Line[] => (mount.shadowed === true ? [] : [['lxc.mount.entry', mountEntry(mount)]])),
     ...spec.nics.flatMap((nic, index) => nicLines(nic, index, files, input.hostCommands?.get(nic.device) ?? [])),
-    ...(spec.nics.length === 0 && spec.init.application !== undefined ? LOOPBACK_ONLY : []),
+    ...(spec.nics.length === 0 && spec.init.application !== undefined && spec.sharedNetwork === undefined ? LOOPBACK_ONLY : []),
+    ...sharedNetworkLines(spec),
   ];
   const text = lines.map(([key, value]) => `${oneLine('a key', key)} = ${oneLine(key, value)}\n`).join('');
   const raw = spec.config['raw.lxc'];
@@ -137,14 +140,15 @@ function logLines({ init, config }: ContainerSpec, files: LxcFiles): Line[] {
 
 function baseLines(spec: ContainerSpec, host: LxcHost): Line[] {
   const lines: Line[] = [
-    ['lxc.mount.auto', autoMounts(spec.privileged, host)],
+    ['lxc.mount.auto', autoMounts(spec, host)],
     ['lxc.autodev', '1'],
     ['lxc.pty.max', '1024'],
     ['lxc.tty.max', '0'],
     ['lxc.arch', personalityName(spec.architecture)],
-    ['lxc.uts.name', spec.name],
+    ['lxc.uts.name', hostnameOf(spec)],
   ];
   const entry = (value: string): void => void lines.push(['lxc.mount.entry', value]);
+  if (needsHostSysfs(spec)) entry('/sys sys none rbind,ro,create=dir 0 0');
   if (spec.privileged) entry('mqueue dev/mqueue mqueue rw,relatime,create=dir,optional 0 0');
   for (const [path, isDirectory] of host.shownPaths) {
     if (path === '/dev/mqueue' && spec.privileged) continue;
@@ -161,8 +165,8 @@ function baseLines(spec: ContainerSpec, host: LxcHost): Line[] {
   return lines;
 }
 
-function autoMounts(privileged: boolean, host: LxcHost): string {
-  const kernel = privileged ? 'proc:mixed sys:mixed' : 'proc:rw sys:rw';
+function autoMounts(spec: ContainerSpec, host: LxcHost): string {
+  const kernel = spec.privileged ? 'proc:mixed sys:mixed' : needsHostSysfs(spec) ? 'proc:rw' : 'proc:rw sys:rw';
   return `${kernel} ${host.cgroups.kind === 'unified' ? 'cgroup:rw:force' : 'cgroup:mixed'}`;
 }
 
@@ -236,10 +240,10 @@ function initLines({ environment }: InitSpec): Line[] {
 }
 
 function applicationLines({ spec, networkCommand }: LxcConfigInput): Line[] {
-  if (networkCommand === undefined) return [];
+  if (spec.init.application === undefined) return [];
   return [
     ['lxc.init.cmd', `${INIT_PATH} init`],
-    ['lxc.hook.start-host', networkCommand.map(shellWord).join(' ')],
+    ...(networkCommand === undefined ? [] : [['lxc.hook.start-host', networkCommand.map(shellWord).join(' ')] as const]),
     ['lxc.mount.entry', `shm dev/shm tmpfs rw,nosuid,nodev,mode=1777,${shmSize(spec)}create=dir 0 0`],
   ];
 }

@@ -110,7 +110,8 @@ async function tryToStart(
   for (const nic of spec.nics) commands.set(nic.device, await startCommands(nic));
   const input = { spec, host: facts, files, limits, cpuset, hostCommands: commands, mountedDevices: await mountedDeviceRules(spec) };
   const application = spec.init.application === undefined ? undefined : applicationFilesOf(paths, spec.key);
-  const networkCommand = application === undefined ? undefined : dhcpCommand(paths.sidecarPath, application, spec);
+  const networkCommand =
+    application === undefined || spec.sharedNetwork !== undefined ? undefined : dhcpCommand(paths.sidecarPath, application, spec);
   if (application !== undefined && networkCommand !== undefined) await saveDhcpCommand(application, networkCommand);
   writeFileSync(files.config, renderLxcConfig({ ...input, networkCommand }), { mode: 0o640 });
   const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config] as const;

@@ -70,6 +70,7 @@ import { NicHostSide } from '../nics/nic-host-side.js';
 import { hasOtherEnd } from '../nics/nic-traffic.js';
 import { readRunRecord, type RunRecord } from '../run-record.js';
 import type { Helper, RunningContainer } from './running-container.js';
+import { requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
 import { DhcpClient } from './dhcp-client.js';
@@ -156,6 +157,7 @@ export class LxcDriver
     checkImageRequirements(spec, facts.cgroups.kind);
     await loadKernelModules(spec.config['linux.kernel_modules'] ?? '');
     await requireFreeHostNames(spec.nics);
+    const sharedNetwork = await sharedNetworkOf(spec, this.paths, async (key) => (await readRunRecord(this.paths.runDir, key))?.init);
     try {
       const cpus = this.chooseCpus(spec);
       await this.hostSide(spec).prepare(spec.nics);
@@ -168,7 +170,7 @@ export class LxcDriver
       for (const mount of mounts) await this.sources.make(mount);
       const [{ application }, own] = [spec.init, applicationFilesOf(this.paths, spec.key)];
       await withGivenFiles(join(this.paths.devicesDir, spec.key), spec, async (given) => {
-        const staged = { ...spec, mounts: [...mounts, ...given] };
+        const staged = { ...spec, mounts: [...mounts, ...given], sharedNetwork };
         const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
         const resolved = { ...prepared, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
         await withStartAdditions(this.paths, facts, resolved, (host, complete) =>
@@ -178,6 +180,7 @@ export class LxcDriver
       const record = await readRunRecord(this.paths.runDir, spec.key);
       if (record === undefined) throw new Fault('internal', 'LXC did not report the process of the instance');
       if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
+      requireOwnerRuns(sharedNetwork);
       await delegateDatasets(filesOf(this.paths, spec.key).datasets, record.init.pid, spec.datasets);
       const container = this.adopt(spec, record);
       await container.interception?.ensure();
@@ -318,6 +321,7 @@ export class LxcDriver
     const facts = this.host();
     await loadKernelModules(after.config['linux.kernel_modules'] ?? '');
     await requireFreeHostNames(after.nics, before.nics);
+    if (after.nics.length > 0) requireOwnNetwork(applicationFilesOf(this.paths, after.key));
     await Undo.run(async (undo) => {
       undo.add('restore system call interception', async () => container.interception?.allow(before.config));
       await container.interception?.allow(after.config);

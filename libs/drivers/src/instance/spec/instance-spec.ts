@@ -1,4 +1,5 @@
 import type { OciFile } from '@incus/api/instances/oci-files.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import type { DiskLimits, DiskSpec } from './disk.js';
 import type { PciSpec, UsbSpec } from './host-device.js';
 import type { IdRange } from './id-range.js';
@@ -50,7 +51,21 @@ export interface ContainerSpec extends CommonSpec {
   readonly datasets: readonly string[];
   /** Starts with an lxcfs process of its own, instead of that of the host. */
   readonly hasOwnLxcfs?: boolean;
+  /** The driver sets it during a start, from `oci.network`. */
+  readonly sharedNetwork?: SharedNetwork | undefined;
 }
+
+export type SharedNetwork =
+  | { readonly kind: 'host' }
+  | {
+      readonly kind: 'instance';
+      readonly name: string;
+      readonly init: ProcessIdentity;
+      readonly hostname: string;
+      /** Paths on the host. */
+      readonly hosts: string;
+      readonly resolvConf: string;
+    };
 
 /** What a container runs. */
 export interface InitSpec {

@@ -92,6 +92,8 @@ export interface NicSpec {
   readonly vlans?: PortVlans;
   /** Set for `routed` and `ipvlan`. */
   readonly routed?: RoutedAddresses;
+  /** Set on a mesh network. An enclosed one has no IPv4 routing. */
+  readonly mesh?: { readonly isEnclosed: boolean; readonly hasNat: boolean };
   /** For an application container. Default: DHCP and router advertisements. */
   readonly addressing?: { readonly ipv4: FamilyAddressing; readonly ipv6: FamilyAddressing };
 }

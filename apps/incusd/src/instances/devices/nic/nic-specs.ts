@@ -137,6 +137,7 @@ export class NicSpecs {
     return {
       ...base,
       ...{ limits, routes, parent: attachment.parent, mtu: base.mtu ?? attachment.mtu, hairpin: attachment.hairpin },
+      ...(attachment.mesh && { mesh: attachment.mesh }),
       ...(await hostMtuFor(base.mtu, attachment)),
       rules: await this.networks.rules(instance.project, nic, reservation),
       ...(routes.length === 0 ? {} : { nextHops: fixedAddresses(nic) }),

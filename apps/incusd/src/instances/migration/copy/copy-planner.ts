@@ -71,7 +71,7 @@ export class CopyPlanner {
       config: withOwnIdentity(view, given),
       devices: withFurtherDisks({ before: from.devices, after: { ...stored, ...Object.fromEntries(changed) } }),
     };
-    demandReferences(view, caller, project.name, { devices: own.devices, profiles: profileNames });
+    demandReferences(view, caller, project.name, { ...own, profiles: profileNames });
     const { type, architecture } = source.instance;
     const { ephemeral, description } = post;
     const draft: Draft = {

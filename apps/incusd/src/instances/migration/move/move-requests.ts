@@ -69,7 +69,11 @@ export class MoveRequests {
     const project = post.project === '' ? instance.project : post.project;
     const isLeaving = project !== instance.project;
     if (isLeaving) demandInstanceFiles(caller, instance.project, instance.name);
-    const after = { devices: { ...instance.devices, ...post.Devices }, profiles: post.Profiles ?? instance.profiles };
+    const after = {
+      config: { ...instance.config, ...post.Config },
+      devices: { ...instance.devices, ...post.Devices },
+      profiles: post.Profiles ?? instance.profiles,
+    };
     this.store.readNow((view) => demandReferences(view, caller, project, after, isLeaving ? undefined : instance));
     const { node, group } = target === '' ? { node: undefined, group: '' } : await this.placement.choose(caller, instance, post, target);
     if (node?.id === this.thisMember.id) throw invalid('Requested target server is the same as current server');
