@@ -8,6 +8,7 @@ import { StorageModule } from '../storage/storage.module.js';
 import { ApplyPlanner } from './apply-planner.js';
 import { ApplyController } from './apply.controller.js';
 import { InstanceImages } from './kinds/instance-images.js';
+import { PlannedPorts } from './kinds/instance-ports.js';
 import { InstanceStates } from './kinds/instance-states.js';
 import { kindProviders } from './kinds/kinds.js';
 import { NewInstances } from './kinds/new-instances.js';
@@ -29,6 +30,7 @@ import { StackMoves } from './stacks/stack-moves.js';
     InstanceImages,
     InstanceStates,
     NewInstances,
+    PlannedPorts,
     ...kindProviders,
     ...[Applier, SetLocks, SetRuns],
     ...[ImageVolumes, StackActions, StackMoves, StackUpdates, StacksService],

@@ -109,7 +109,7 @@ export class GuestComparison {
 
 /** Whether it has firewall rules that a start of the daemon does not write again. */
 const hasLastingRules = ({ expandedDevices }: InstanceRecord): boolean =>
-  devicesOfType(expandedDevices, 'proxy').some(([, proxy]) => isTrue(proxy['nat'])) ||
+  devicesOfType(expandedDevices, 'proxy').some(([, proxy]) => isTrue(proxy['nat']) || Boolean(proxy['connect.source'])) ||
   devicesOfType(expandedDevices, 'nic').some(([, nic]) => nic['nictype'] === 'routed' || Boolean(nic['limits.priority']));
 
 async function mayHaveNicFault({ expandedDevices, expandedConfig }: InstanceRecord): Promise<boolean> {

@@ -152,6 +152,8 @@ import { SpecBuilder } from './spec/spec-builder.js';
 import { BitmapsController } from './nbd/bitmaps.controller.js';
 import { BitmapsService } from './nbd/bitmaps.service.js';
 import { BlockVolumes } from './nbd/block-volumes.js';
+import { HostPortsController } from './ports/host-ports.controller.js';
+import { HostPorts } from './ports/host-ports.service.js';
 import { InstancePorts } from './ports/instance-ports.service.js';
 import { NbdService } from './nbd/nbd.service.js';
 import { DiskViews } from '../storage/core/disk-views.port.js';
@@ -210,6 +212,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     InstanceSnapshotsController,
     InstanceExportsController,
     InstanceMetadataController,
+    HostPortsController,
   ],
   providers: [
     InstanceAclsReconciler,
@@ -229,6 +232,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     BitmapsService,
     BlockVolumes,
     NbdService,
+    HostPorts,
     InstancePorts,
     ChangeRecordSweeper,
     DiskViewsService,
@@ -380,6 +384,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     GuestEvents,
     HealthMonitor,
     InstanceFiles,
+    HostPorts,
     InstancePorts,
     InstanceLogs,
     InstanceMover.token,

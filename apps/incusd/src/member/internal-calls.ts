@@ -11,6 +11,7 @@ import type { Receipt } from '@incus/drivers/storage/contract/handover.js';
 import type { ApplyFailure } from './apply-failures.js';
 import { type Admission, ApplicationSchema, type Examination, type RenewedPlace } from './joining-messages.js';
 import type { Discrepancy } from '@incus/api/server/verification.js';
+import type { HostPort } from './host-port.js';
 import type { MemberFacts } from './member-facts.js';
 
 /** How far a member's log is. */
@@ -159,6 +160,7 @@ export const INTERNAL_CALLS = {
     reply: json<readonly Omit<Discrepancy, 'member'>[]>(),
     isRepeatable: true,
   },
+  hostPorts: { method: 'GET', path: '/internal/cluster/host-ports', reply: json<readonly HostPort[]>(), isRepeatable: true },
   supportFiles: { method: 'GET', path: '/internal/cluster/support-files', reply: json<SupportFiles>(), isRepeatable: true },
   ownSettings: { method: 'GET', path: '/internal/cluster/own-settings', reply: json<OwnSettings>(), isRepeatable: true },
   /** For `incusd cluster remove-raft-node`. */

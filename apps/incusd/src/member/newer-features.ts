@@ -287,6 +287,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   cpus: 19,
   glances: 20,
   health: 19,
+  hostPorts: 24,
   ownSettings: 21,
   poolAnswers: 23,
   prepareHandover: 23,

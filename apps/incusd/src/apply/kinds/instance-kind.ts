@@ -30,6 +30,7 @@ import type { Scene } from '../core/scene.js';
 import { contentOf, type InstanceContent, restartKeys, wantedContent } from './instance-content.js';
 import { imageChange } from './instance-image-change.js';
 import { InstanceImages } from './instance-images.js';
+import { PlannedPorts } from './instance-ports.js';
 import { InstanceStates } from './instance-states.js';
 import { startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
 import { NewInstances } from './new-instances.js';
@@ -47,6 +48,7 @@ export class InstanceKind implements Kind {
     @Inject(NewInstances) private readonly creation: NewInstances,
     @Inject(InstanceImages) private readonly images: InstanceImages,
     @Inject(InstanceStates) private readonly states: InstanceStates,
+    @Inject(PlannedPorts) private readonly ports: PlannedPorts,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
@@ -56,16 +58,18 @@ export class InstanceKind implements Kind {
       stored && {
         config: stored.config,
         devices: stored.devices,
-        update: (wanted, described) => this.update(scene, stored, checked(scene, wanted), Object.keys(described.config)),
+        update: async (wanted, described) =>
+          this.update(scene, stored, await this.ports.chosen(scene, checked(scene, wanted)), Object.keys(described.config)),
         remove: () => remove(scene, object, stored),
       }
     );
   }
 
   async create(scene: Scene, given: ApplyObject): Promise<Outcome> {
-    const wanted = checked(scene, given);
+    const wanted = await this.ports.chosen(scene, checked(scene, given));
     const outcome = await this.creation.create(scene, wanted);
     if (wanted.state === 'running' || wanted.state === 'once') refuseAddressesOfPruned(scene, wanted);
+    await this.ports.require(scene, wanted, wanted.state === 'running' || wanted.state === 'once');
     return outcome;
   }
 
@@ -93,6 +97,7 @@ export class InstanceKind implements Kind {
     const follows = wanted.restarts_with.some((name) => scene.restarted.has(objectUrl({ ...wanted, name })));
     const isOutdated = isRebuilt || follows || (wanted.restart && later.length > 0);
     const willRun = willItRun(wanted, stored, runs, isOutdated);
+    await this.ports.require(scene, wanted, willRun);
     const staysUp = runs && willRun;
     // Only an instance that is to run is restarted: otherwise the run after an interruption would leave it stopped.
     const restarts = staysUp && (isRebuilt || (isOutdated && wanted.state !== ''));

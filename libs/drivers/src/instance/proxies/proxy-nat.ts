@@ -5,7 +5,7 @@ import { type PortRange, portRangeText } from '@incus/api/values/port-range.js';
 import { ipBatch } from '../../host/network/ip.js';
 import { readSysctl } from '../../host/network/sysctl.js';
 import { parseIp } from '../../network/addresses/ip-address.js';
-import { chain, dropChains, NFT_TABLE } from '../../network/firewall/nft-network.js';
+import { BRIDGES, chain, dropChains, NFT_TABLE } from '../../network/firewall/nft-network.js';
 import { ownRules } from '../../network/firewall/own-rules.js';
 import type { NatProxy } from '../spec/proxy.js';
 import { canonicalValue } from '../../network/addresses/canonical-values.js';
@@ -55,6 +55,16 @@ function destinationRules(proxy: NatProxy, from: 'elsewhere' | 'host'): string[]
 export function natRuleset(key: string, given: NatProxy): string {
   const proxy = { ...given, listenAddress: canonicalValue(given.listenAddress), targetAddress: canonicalValue(given.targetAddress) };
   const [prerouting = '', output = '', postrouting = ''] = chainNames(key, proxy.device);
+  if (proxy.isOutsideOnly) {
+    const rules = destinationRules(proxy, 'elsewhere').map((rule) => `iifname != @${BRIDGES} ${rule}`);
+    return [
+      ...dropChains('inet', chainNames(key, proxy.device)),
+      `add set inet ${NFT_TABLE} ${BRIDGES} { type ifname; }`,
+      `table inet ${NFT_TABLE} {`,
+      ...chain(prerouting, 'nat hook prerouting priority -100', rules),
+      '}\n',
+    ].join('\n');
+  }
   const word = proxy.family === 4 ? 'ip' : 'ip6';
   const sources = rangesOf(proxy.targetPorts).map(
     (range) =>
@@ -76,7 +86,7 @@ export async function addNat(key: string, proxy: NatProxy): Promise<void> {
   // Where bridged packets pass the firewall, neighbours reach the proxy only if the bridge sends them back where they came from.
   const isFiltered = (await readSysctl(`net/bridge/bridge-nf-call-${proxy.family === 4 ? 'iptables' : 'ip6tables'}`)) === '1';
   const isBridged = proxy.hostName !== '' && existsSync(`/sys/class/net/${proxy.hostName}/brport`);
-  if (isFiltered && isBridged) await ipBatch([`link set ${proxy.hostName} type bridge_slave hairpin on`]);
+  if (isFiltered && isBridged && !proxy.isOutsideOnly) await ipBatch([`link set ${proxy.hostName} type bridge_slave hairpin on`]);
   await ownRules.write({ owner: natOwner(key, proxy.device), script: natRuleset(key, proxy) });
 }
 

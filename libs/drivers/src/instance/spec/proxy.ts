@@ -25,6 +25,8 @@ export interface NatProxy {
   readonly targetPorts: readonly number[];
   /** Host side of the interface that has the address. */
   readonly hostName: string;
+  /** Leaves the host and the guests of its networks to a relay on the same ports. */
+  readonly isOutsideOnly?: true;
 }
 
 export type ProxySpec = RelayedProxy | NatProxy;

@@ -56,7 +56,7 @@ function natProxy(instance: Expanded, [device, options]: DeviceEntry): NatProxy 
   };
 }
 
-function addressOf(device: string, text = ''): ProxyAddress {
+export function addressOf(device: string, text = ''): ProxyAddress {
   const address = parseProxyAddress(text);
   if (typeof address === 'string') throw invalid(`Failed to start device "${device}": ${address}`);
   return address;

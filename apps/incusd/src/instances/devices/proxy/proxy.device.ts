@@ -5,6 +5,7 @@ import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js
 import { forwardInTheWay } from '../../../networks/forwards/taken-addresses.js';
 import { devicesOfType } from '../../core/device-selectors.js';
 import type { DeviceType } from '../device-type.js';
+import { withClientSources } from './client-sources.js';
 import { proxySpecs } from './proxy-specs.js';
 
 /** Forwards connections between the host and an instance, by a relay process or by NAT. */
@@ -17,7 +18,10 @@ export const PROXY_DEVICE: DeviceType = {
       if (address !== undefined) throw invalid(`Listen address ${quote(address)} of device ${quote(name)} belongs to a network forward`);
     }
   },
-  handler: () => ({ renderContainer: withProxies, renderVm: withProxies }),
+  handler: ({ store }) => ({
+    renderContainer: (spec, instance) => store.readNow((view) => withClientSources(view, withProxies(spec, instance), instance)),
+    renderVm: withProxies,
+  }),
 };
 
 const withProxies = <Spec extends InstanceSpec>(spec: Spec, instance: InstanceRecord): Spec => ({ ...spec, proxies: proxySpecs(instance) });

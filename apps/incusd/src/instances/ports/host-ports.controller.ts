@@ -1,0 +1,14 @@
+import { Controller, Inject } from '@nestjs/common';
+import { type AnswerTo, Serves } from '../../http/internal-route.js';
+import { sync } from '../../http/reply.js';
+import { HostPorts } from './host-ports.service.js';
+
+@Controller()
+export class HostPortsController {
+  constructor(@Inject(HostPorts) private readonly ports: HostPorts) {}
+
+  @Serves('hostPorts')
+  async list(): Promise<AnswerTo<'hostPorts'>> {
+    return sync(await this.ports.here());
+  }
+}
