@@ -1,5 +1,16 @@
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
@@ -173,4 +184,23 @@ test('the error of an update that is rolled back quotes the new version, whose o
   incus('launch', 'test:app', 'updated');
   expect(() => incus('rebuild', 'test:app:bad', 'updated', '--force')).toThrow(/runs again\. Last output.*\n {2}a setting is missing/);
   expect(output('updated').text).toContain('a setting is missing\n');
+});
+
+test('a restart that fails is tried again, also by the next daemon', async () => {
+  const source = join(host, 'late');
+  const policy = { 'boot.autorestart': 'true', 'boot.autorestart.policy': 'always', 'boot.autostart': 'false' };
+  mkdirSync(source);
+  create('retried', 'echo run; until [ -e /late/end ]; do sleep 0.1; done; exit 7', policy);
+  incus('config', 'device', 'add', 'retried', 'late', 'disk', `source=${source}`, 'path=/late');
+  incus('start', 'retried');
+  renameSync(source, `${source}.away`);
+  writeFileSync(`${source}.away/end`, '');
+  await until(() => incus('query', '/1.0/warnings?recursion=1').includes('Failed to restart the instance'), 20_000, 'the warning');
+  expect(configOf('retried')[EXIT_STATUS]).toBe('7');
+  await daemon.crash();
+  mkdirSync(source);
+  await daemon.launch();
+  await printed('retried', 'status 7\nrun\n');
+  expect(configOf('retried')[EXIT_STATUS]).toBeUndefined();
+  incus('stop', 'retried', '--force');
 });
