@@ -25,9 +25,9 @@ const orders = {
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings changes files web-pages networks storage buckets drivers images
     instances host-state profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
-    healing floating reboots protection health notifications support metrics usage-history cluster-log metadata`,
+    stacks healing floating reboots protection health notifications support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
-  'apps/incusd/src/apply': 'core kinds',
+  'apps/incusd/src/apply': 'core kinds run updates',
   'apps/incusd/src/backup-repositories': 'core jobs restoring server making upkeep',
   'apps/incusd/src/buckets': 'protocol objects core s3 exports',
   'apps/incusd/src/health': 'facts checks',

@@ -55,6 +55,7 @@ import { BucketsModule } from './buckets/buckets.module.js';
 import { ChangesModule } from './changes/changes.module.js';
 import { type TrustedClock, TrustedClockOf } from './member/trusted-clock.js';
 import { NotificationsModule } from './notifications/notifications.module.js';
+import { StacksModule } from './stacks/stacks.module.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -128,6 +129,7 @@ export const FEATURES = [
   VolumeUpdateModule,
   PublishModule,
   ApplyModule,
+  StacksModule,
   GuestApiModule,
   MetricsModule,
   UsageHistoryModule,

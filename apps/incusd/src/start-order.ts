@@ -122,7 +122,7 @@ import { FloatingReconciler } from './floating/floating.reconciler.js';
 import { BackendReporter } from './instances/health-checks/backend-reporter.js';
 import { BgpPrefixes } from './networks/bgp/bgp-prefixes.js';
 import { MeshTargetsReconciler } from './networks/load-balancers/mesh-targets.reconciler.js';
-import { StackActions } from './apply/stacks/stack-actions.js';
+import { StackActions } from './stacks/stack-actions.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */

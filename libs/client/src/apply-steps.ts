@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
-import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
+import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { type ApplyChange, type ApplyPlan, type ApplyStep, applyTitle } from '@incus/api/server/apply.js';
 import type { Operation } from '@incus/api/server/operation.js';
@@ -120,8 +120,7 @@ export class ApplySteps {
       case 'edit':
         return this.edit(step.url, step.config, step.fields);
       case 'start':
-        if ((await this.stateOf(step.url)).status === 'Stopped') await this.send('PUT', step.url, { body: { action: 'start' } });
-        return;
+        return this.start(step.url);
       case 'stop':
         return this.stop(step.url, step.seconds);
       case 'wait':
@@ -154,8 +153,16 @@ export class ApplySteps {
     }
   }
 
+  /** Its restart policy may start it meanwhile. */
+  private async start(url: string): Promise<void> {
+    if ((await this.stateOf(url)).status !== 'Stopped') return;
+    await this.send('PUT', url, { body: { action: 'start' } }).catch((error: unknown) => {
+      if (!messageOf(error).includes('already running')) throw error;
+    });
+  }
+
   private async stop(url: string, seconds: number): Promise<void> {
-    if (await this.isStopped(url)) return;
+    if ((await this.isStopped(url)) && !(await this.waitsForRestart(url))) return;
     await this.send('PUT', url, { body: { action: 'stop', timeout: seconds } }).catch(async (error: unknown) => {
       if (!messageOf(error).includes('deadline exceeded') && !(await this.isStopped(url))) throw error;
       if (!(await this.isStopped(url))) await this.send('PUT', url, { body: { action: 'stop', force: true } });
@@ -177,7 +184,7 @@ export class ApplySteps {
 
   private async untilCompleted(url: string): Promise<void> {
     for (let ranMs = performance.now(); ; await this.pause()) {
-      const { status, config } = (await this.client.get<Instance>(url.replace(/\/state(?=\?|$)/, ''))).value;
+      const { status, config } = await this.instanceOf(url);
       const exit = config[EXIT_STATUS_KEY];
       if (status !== 'Stopped') ranMs = performance.now();
       else if (exit === '0') return;
@@ -197,6 +204,15 @@ export class ApplySteps {
 
   private async isStopped(url: string): Promise<boolean> {
     return ((await ifFound(this.stateOf(url)))?.status ?? 'Stopped') === 'Stopped';
+  }
+
+  private async waitsForRestart(url: string): Promise<boolean> {
+    const instance = await ifFound(this.instanceOf(url));
+    return instance !== undefined && isBetweenRestarts(instance.config);
+  }
+
+  private async instanceOf(stateUrl: string): Promise<Instance> {
+    return (await this.client.get<Instance>(stateUrl.replace(/\/state(?=\?|$)/, ''))).value;
   }
 
   private async stateOf(url: string): Promise<InstanceState> {

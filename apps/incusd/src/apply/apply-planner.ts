@@ -29,7 +29,7 @@ import { marksOn, markStep, setOf } from './core/set-marks.js';
 import { isStack, objectsOfSets } from './core/set-objects.js';
 import { presumedWritten, withForeign } from './core/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
-import { ImageVolumes } from './stacks/image-volumes.js';
+import { ImageVolumes } from './kinds/image-volumes.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;

@@ -8,8 +8,8 @@ import { CallerOf, Json } from '../http/request.js';
 import { StoreOf } from '../store.port.js';
 import { ApplyPlanner } from './apply-planner.js';
 import { isStack } from './core/set-objects.js';
-import { Applier } from './run/applier.js';
-import { updateScope } from './stacks/update-scope.js';
+import { Applier } from './applier.js';
+import { updateScope } from './updates/update-scope.js';
 
 @Controller('1.0')
 export class ApplyController {

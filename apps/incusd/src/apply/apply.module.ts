@@ -1,5 +1,4 @@
 import { Module } from '@nestjs/common';
-import { EvacuationModule } from '../evacuation/evacuation.module.js';
 import { ImagesModule } from '../images/images.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
@@ -12,19 +11,15 @@ import { PlannedPorts } from './kinds/instance-ports.js';
 import { InstanceStates } from './kinds/instance-states.js';
 import { kindProviders } from './kinds/kinds.js';
 import { NewInstances } from './kinds/new-instances.js';
-import { Applier } from './run/applier.js';
+import { Applier } from './applier.js';
 import { SetLocks } from './run/set-locks.js';
 import { SetRuns } from './run/set-runs.js';
-import { ImageVolumes } from './stacks/image-volumes.js';
-import { StackActions } from './stacks/stack-actions.js';
-import { StackUpdates } from './stacks/stack-updates.js';
-import { StacksController } from './stacks/stacks.controller.js';
-import { StacksService } from './stacks/stacks.service.js';
-import { StackMoves } from './stacks/stack-moves.js';
+import { ImageVolumes } from './kinds/image-volumes.js';
+import { StackUpdates } from './updates/stack-updates.js';
 
 @Module({
-  imports: [EvacuationModule, ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
-  controllers: [ApplyController, StacksController],
+  imports: [ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
+  controllers: [ApplyController],
   providers: [
     ApplyPlanner,
     InstanceImages,
@@ -32,8 +27,12 @@ import { StackMoves } from './stacks/stack-moves.js';
     NewInstances,
     PlannedPorts,
     ...kindProviders,
-    ...[Applier, SetLocks, SetRuns],
-    ...[ImageVolumes, StackActions, StackMoves, StackUpdates, StacksService],
+    ImageVolumes,
+    Applier,
+    SetLocks,
+    SetRuns,
+    StackUpdates,
   ],
+  exports: [Applier, SetLocks, SetRuns, StackUpdates],
 })
 export class ApplyModule {}

@@ -20,3 +20,7 @@ export function restartPolicyOf(config: Readonly<ConfigMap>): RestartPolicy | un
   const match = POLICY.exec(config[RESTART_POLICY_KEY] ?? '');
   return match === null ? undefined : { onlyOnFailure: match[1] !== undefined, restartsMax: Number(match[2] ?? Infinity) };
 }
+
+/** Of a stopped instance: its restart policy may start it again at any time, unless it gets a stop. */
+export const isBetweenRestarts = (config: Readonly<Record<string, string>>): boolean =>
+  config['volatile.last_state.power'] === 'RUNNING' && Boolean(config[EXIT_STATUS_KEY]);

@@ -26,7 +26,7 @@ class Reader {
   /** An update may replace the instance meanwhile. */
   async readAll(): Promise<void> {
     for (;;) {
-      const query = this.cursor === undefined ? { tail: this.tail } : { after: this.cursor };
+      const query = this.cursor === undefined && this.tail !== undefined ? { tail: this.tail } : { after: this.cursor ?? '0' };
       const output = await ifFound(this.client.get<InstanceOutput>(path`/1.0/instances/${this.service.instance}/x-output`, { query }));
       this.cursor = output?.value.cursor;
       if (!output?.value.text) return;

@@ -35,7 +35,7 @@ import { InstanceStates } from './instance-states.js';
 import { startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
 import { NewInstances } from './new-instances.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
-import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
+import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 
 const stateText = (isRunning: boolean): string => (isRunning ? 'running' : 'stopped');
 
@@ -101,7 +101,8 @@ export class InstanceKind implements Kind {
     const staysUp = runs && willRun;
     // Only an instance that is to run is restarted: otherwise the run after an interruption would leave it stopped.
     const restarts = staysUp && (isRebuilt || (isOutdated && wanted.state !== ''));
-    if (!isEdited && !isRebuilt && !restarts && runs === willRun) return undefined;
+    const pauses = !runs && isBetweenRestarts(stored.config);
+    if (!isEdited && !isRebuilt && !restarts && (willRun ? runs : !runs && !(pauses && wanted.state === 'stopped'))) return undefined;
     if (willRun && !runs && scene.read((view) => findNodeById(view, stored.nodeId))?.state === 'evacuated')
       throw conflict(`It cannot start, because cluster member ${quote(stored.location)} is evacuated. Restore the member first`);
     if (willRun && !runs) refuseAddressesOfPruned(scene, wanted);
@@ -122,7 +123,7 @@ export class InstanceKind implements Kind {
       restarts,
       deletes_data: deletesData,
       steps: [
-        ...only(isStopped, stopStep(wanted, stored)),
+        ...only(isStopped || (pauses && wanted.state !== ''), stopStep(wanted, stored)),
         ...only(isEdited, editStep(url, before, after)),
         ...(isRebuilt ? rebuildSteps(wanted, ownKeys, [...unkeptPaths(stored), ...unkeptPaths(edited)]) : []),
         ...(willRun && (isStopped || !runs) ? startSteps(wanted) : []),

@@ -4,7 +4,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { servicesBeside } from '../../apply/stacks/stack-services.js';
+import { servicesBeside } from '../../apply/updates/stack-services.js';
 
 export interface AttachedVolume {
   readonly device: string;

@@ -1,27 +1,28 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
+import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { applyTitle } from '@incus/api/server/apply.js';
 import { STACK_SET_PREFIX, type StackPost } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { setsLockedBy } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import type { Operation } from '../../operations/operation.js';
-import { StoreOf } from '../../store.port.js';
-import { markPrefix, objectUrl } from '../core/object-names.js';
-import { demandRequest, mayRequest } from '../core/request-rights.js';
-import { objectsOfSets, type SetObject } from '../core/set-objects.js';
-import { startSteps, stopStep } from '../kinds/instance-steps.js';
-import { Applier } from '../run/applier.js';
-import type { HeldSet } from '../run/set-locks.js';
-import { type Run, SetRuns } from '../run/set-runs.js';
-import { stateOf } from './checkpoint-requests.js';
+import type { Caller } from '../access/caller.js';
+import { clock } from '../clock.js';
+import { Log } from '../log.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import type { Operation } from '../operations/operation.js';
+import { StoreOf } from '../store.port.js';
+import { markPrefix, objectUrl } from '../apply/core/object-names.js';
+import { demandRequest, mayRequest } from '../apply/core/request-rights.js';
+import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
+import { startSteps, stopStep } from '../apply/kinds/instance-steps.js';
+import { Applier } from '../apply/applier.js';
+import type { HeldSet } from '../apply/run/set-locks.js';
+import { type Run, SetRuns } from '../apply/run/set-runs.js';
+import { stateOf } from '../apply/updates/checkpoint-requests.js';
 import { StackMoves } from './stack-moves.js';
-import { type Service, servicesOf } from './stack-services.js';
-import { StackUpdates } from './stack-updates.js';
+import { type Service, servicesOf } from '../apply/updates/stack-services.js';
+import { StackUpdates } from '../apply/updates/stack-updates.js';
 
 /** After a longer outage the services may have run for a long time, and only a person can decide to take their data back. */
 const RECOVERY_MS = 15 * 60_000;
@@ -105,9 +106,10 @@ export class StackActions {
   /** A service that is stopped gets its new image, and stays stopped. */
   private async update(run: Run, held: HeldSet): Promise<void> {
     const objects = await Promise.all(
-      this.services(held).map(async ({ object }) => {
+      this.services(held).map(async ({ object, instance }) => {
         if (object.source === null) run.note(`The image of ${object.name} came from no registry, so it is not updated`);
-        const isStopped = object.state !== 'once' && (await stateOf(run, object)).status === 'Stopped';
+        const isStopped =
+          object.state !== 'once' && !isBetweenRestarts(instance.config) && (await stateOf(run, object)).status === 'Stopped';
         return { ...object, pull: 'always', state: isStopped ? 'stopped' : object.state } as const;
       }),
     );

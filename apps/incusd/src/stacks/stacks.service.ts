@@ -10,16 +10,16 @@ import { type AppliedSetRecord, findAppliedSet } from '@incus/db/repositories/pr
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { SUBNETS_KEY } from '@incus/drivers/network/mesh/mesh-rules.js';
-import type { Caller } from '../../access/caller.js';
-import { Settings } from '../../config/settings.js';
-import { asCaller } from '../../http/own-requests.js';
-import { devicesOfType } from '../../instances/core/device-selectors.js';
-import { StoreOf } from '../../store.port.js';
-import { collectionUrl, markPrefix, objectUrl } from '../core/object-names.js';
-import { mayRequest } from '../core/request-rights.js';
-import { objectsOfSets, type SetObject } from '../core/set-objects.js';
-import { SetLocks } from '../run/set-locks.js';
-import { type Service, servicesOf } from './stack-services.js';
+import type { Caller } from '../access/caller.js';
+import { Settings } from '../config/settings.js';
+import { asCaller } from '../http/own-requests.js';
+import { devicesOfType } from '../instances/core/device-selectors.js';
+import { StoreOf } from '../store.port.js';
+import { collectionUrl, markPrefix, objectUrl } from '../apply/core/object-names.js';
+import { mayRequest } from '../apply/core/request-rights.js';
+import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
+import { SetLocks } from '../apply/run/set-locks.js';
+import { type Service, servicesOf } from '../apply/updates/stack-services.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 

@@ -2,10 +2,10 @@ import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
 import type { StackPost } from '@incus/api/server/stack.js';
 import { StackPostSchema } from '@incus/api/server/stack.schema.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { type Caller, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { accepted, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../http/request.js';
+import { type Caller, link } from '../access/caller.js';
+import { listReply } from '../http/list.js';
+import { accepted, type Reply, sync } from '../http/reply.js';
+import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
 import { StackActions } from './stack-actions.js';
 import { StacksService } from './stacks.service.js';
 

@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { conflict, messageOf } from '@incus/base/fault.js';
+import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
 import type { Checkpoint, Kept } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -118,8 +119,10 @@ export class StackUpdates {
     { scope, plan, before }: Update,
   ): Promise<{ checkpoint: Checkpoint; working: string[] }> {
     await this.close(run, held, { isOutdated: false });
-    const services = await Promise.all(this.services(held).map(async ({ object }) => ({ object, state: await stateOf(run, object) })));
-    const up = services.filter(({ object, state }) => state.status !== 'Stopped' && object.state !== 'once');
+    const services = await Promise.all(this.services(held).map(async (one) => ({ ...one, state: await stateOf(run, one.object) })));
+    const up = services.filter(
+      ({ object, instance, state }) => (state.status !== 'Stopped' || isBetweenRestarts(instance.config)) && object.state !== 'once',
+    );
     const checkpoint = {
       ...{ snapshot: snapshotName('before-update', run), createdAt: clock.timestamp(), volumes: scope.volumes, changed: scope.changed },
       added: plan.changes.flatMap(({ kind, action, name }) => (kind === 'instance' && action === 'create' ? [name] : [])),
@@ -143,7 +146,7 @@ export class StackUpdates {
       throw new Error(`Nothing was changed. Failed to take the snapshots before the update: ${messageOf(error)}`, { cause: error });
     }
     await held.update({ checkpoints: { last, open: { ...checkpoint, isComplete: true } } });
-    const working = up.filter(({ state }) => state.status !== 'Frozen' && state.x_health?.status !== 'unhealthy');
+    const working = up.filter(({ state }) => ['Running', 'Ready'].includes(state.status) && state.x_health?.status !== 'unhealthy');
     return { checkpoint, working: working.map(({ object }) => object.name) };
   }
 

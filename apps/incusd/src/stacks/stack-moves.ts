@@ -7,16 +7,16 @@ import { planReplication, volumeObstacle } from '@incus/db/repositories/replicat
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
-import { isUnlimited } from '../../access/authorizer.js';
-import { PlanRunner } from '../../evacuation/plan-runner.js';
-import { devicesOfType } from '../../instances/core/device-selectors.js';
-import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
-import { checkTarget } from '../../member/member-targets.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
-import type { Run } from '../run/set-runs.js';
-import { stateOf } from './checkpoint-requests.js';
-import type { Service } from './stack-services.js';
+import { isUnlimited } from '../access/authorizer.js';
+import { PlanRunner } from '../evacuation/plan-runner.js';
+import { devicesOfType } from '../instances/core/device-selectors.js';
+import { hostShutdownMs } from '../instances/lifecycle/power-actions.js';
+import { checkTarget } from '../member/member-targets.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { StoreOf } from '../store.port.js';
+import type { Run } from '../apply/run/set-runs.js';
+import { stateOf } from '../apply/updates/checkpoint-requests.js';
+import type { Service } from '../apply/updates/stack-services.js';
 
 /** Moves the services of a stack with the steps of an evacuation, which may separate them until the last has moved. */
 @Injectable()

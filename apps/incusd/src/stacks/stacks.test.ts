@@ -1,4 +1,4 @@
-/** Stacks on fake drivers. `test/system/stacks.test.ts` runs Compose files in real containers. */
+/** Stacks on fake drivers. `test/release/stacks.test.ts` runs Compose files in real containers. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
@@ -7,9 +7,9 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import type { ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
 import type { Stack } from '@incus/api/server/stack.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
-import { type Answer, DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
-import { until } from '../../../../../test/fixtures/until.js';
-import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { type Answer, DaemonSlice, type TlsClient } from '../../../../test/fixtures/daemon-slice.js';
+import { until } from '../../../../test/fixtures/until.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 
 const STACK = '/1.0/x-stacks/shop';
 const DATA = '/1.0/storage-pools/pool/volumes/custom/data';
