@@ -1,4 +1,6 @@
 /** `incus apply` against a cluster with fake drivers. `test/release/compose.test.ts` runs real containers. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { CommandResult } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
@@ -140,4 +142,18 @@ test('a pruned instance runs again when its successor fails to start', () => {
   expect(instances()).toBe('new,STOPPED\nold,RUNNING');
   expect(pruneSet('app', service('new')).status).toBe(0);
   expect(instances()).toBe('new,RUNNING');
+});
+
+test('a plan asks a different member for the ports of its programs', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const devices = {
+    root: { type: 'disk', path: '/', pool: 'slow' },
+    port: { type: 'proxy', listen: `tcp:127.0.0.1:${port}`, connect: 'tcp:127.0.0.1:80' },
+  };
+  const instance = { kind: 'instance', name: 'published', image: 'base', location: 'm2', devices };
+  const { stderr } = run(JSON.stringify(instance), 'apply', '-f', '-', '--set', 'ports', '--dry-run');
+  server.close();
+  expect(stderr).toContain(`Port ${port}/tcp of device "port" is in use by a program of the host`);
 });
