@@ -255,7 +255,16 @@ networks:
     expect(all['app-web']).toMatchObject({ state: 'running', waits_for: { 'app-init': 'completed' }, restarts_with: ['app-init'] });
   });
 
-  test('in a cluster, services that share a volume or a host path stay together, and only those without host paths are moved', async () => {
+  test('in a cluster, a stack stays on one member, and is moved unless it has a host path', async () => {
+    const configOf = async (volume: string): Promise<unknown[]> => {
+      const { config } = (await translated(`services: { a: { image: a }, b: { image: a, volumes: ["${volume}"] } }`, CLUSTER))['app-a']!;
+      return [config['placement.label'], config['placement.policy'], config['cluster.evacuate']];
+    };
+    expect(await configOf('/data')).toEqual(['app', 'together', 'refresh-migrate']);
+    expect(await configOf('/srv:/data')).toEqual(['app', 'together', undefined]);
+  });
+
+  test('of an earlier set on a mesh network, only the services that share a volume or a host path stay together', async () => {
     const all = await translated(
       `services:
   a: { image: a, volumes: [/data, "/etc/localtime:/etc/localtime:ro"] }
@@ -263,12 +272,12 @@ networks:
   c: { image: a, volumes: ["/srv/x:/x"] }
   d: { image: a, volumes: ["/srv/x/y:/x"] }
   e: { image: a, volumes: ["/etc/localtime:/etc/localtime:ro"] }`,
-      CLUSTER,
+      { ...CLUSTER, ...EARLIER_SET, networks: [{ name: 'br0', type: 'mesh', config: {} }] },
     );
-    const keys = (key: string): unknown[] => 'abcde'.split('').map((name) => all[`app-${name}`]?.config[key]);
-    expect(keys('placement.label')).toEqual(['app.app-a', 'app.app-a', 'app.app-c', 'app.app-c', undefined]);
+    const keys = (key: string): unknown[] => 'abcde'.split('').map((name) => all[name]?.config[key]);
+    expect(keys('placement.label')).toEqual(['app.a', 'app.a', 'app.c', 'app.c', undefined]);
     expect(keys('cluster.evacuate')).toEqual(['refresh-migrate', 'refresh-migrate', undefined, undefined, 'refresh-migrate']);
-    expect(all['app-b']?.devices['disk-data']).toMatchObject({ source: 'app_a_data', readonly: 'true' });
+    expect(all['b']?.devices['disk-data']).toMatchObject({ source: 'app_a_data', readonly: 'true' });
   });
 
   test('a remote client sends a read-only file along, and says what to do about other relative paths', async () => {

@@ -47,10 +47,12 @@ function groupsOf(services: readonly Placed[], stack: Stack): Placed[][] {
 /** The keys for each instance, by its name. */
 export function placementKeys(services: readonly Placed[], stack: Stack): ReadonlyMap<string, ConfigMap> {
   if (!stack.server.isClustered) return new Map();
-  const entries = groupsOf(services, stack).flatMap((group) => {
-    const isOnBridge = group.some(({ bridges }) => bridges.length > 0);
+  // A stack moves and fails over as one. The services of an earlier release may be spread over the members already.
+  const groups = stack.layout.own_networks ? [services] : groupsOf(services, stack);
+  const entries = groups.flatMap((group) => {
+    const isWhole = stack.layout.own_networks || group.some(({ bridges }) => bridges.length > 0);
     const names = group.map(({ object }) => object.name).sort();
-    const label = isOnBridge ? stack.name : group.length > 1 ? `${stack.name}.${names[0]}` : undefined;
+    const label = isWhole ? stack.name : group.length > 1 ? `${stack.name}.${names[0]}` : undefined;
     const config = given({
       ...(label === undefined
         ? {}
