@@ -49,10 +49,10 @@ volumes:
   return daemon.incus(['apply', '--project', 'shop', '-f', directory, ...flags], { client: 'ours', env: registry.environment });
 }
 
-/** The first service says who asks, which must be an address of the bridge and not 127.0.0.1. */
+/** The first service says who asks, which must be an address of the stack's network and not 127.0.0.1. */
 const page = (): Promise<string> =>
   fetch(`http://127.0.0.1:${PORT}/cgi-bin/ask`).then(
-    async (reply) => (await reply.text()).trim().replace(/ for \S*10\.132\.0\.\d+\]?:/, ''),
+    async (reply) => (await reply.text()).trim().replace(/ for \S*\b10\.\d+\.\d+\.\d+\]?:/, ''),
     () => '',
   );
 const shows = (text: string): Promise<unknown> => until(async () => (await page()) === text, 30_000, `the page to say "${text}"`);
@@ -94,24 +94,24 @@ afterAll(async () => {
 });
 
 test('a tag that the registry lacks fails the plan', () => {
-  expect(apply('typo', 'hello')).toMatchObject({ status: 1, stderr: expect.stringMatching(/Nothing was changed.*\n.*instance app/) });
+  expect(apply('typo', 'hello')).toMatchObject({ status: 1, stderr: expect.stringMatching(/Nothing was changed.*\n.*instance shop-app/) });
   expect(ok('list', '--project', 'shop', '-f', 'csv')).toBe('');
 });
 
 test('the services start in order, find each other, and the volume has the files of the image', async () => {
   expect(apply('1', 'hello')).toMatchObject({ status: 0, stderr: '' });
   await shows('web app1 hello seed');
-  expect(apply('1', 'hello', '--dry-run')).toMatchObject({ status: 0, stdout: 'No changes, 4 unchanged\n' });
+  expect(apply('1', 'hello', '--dry-run')).toMatchObject({ status: 0, stdout: 'No changes, 5 unchanged\n' });
 });
 
-test('an export leaves out the services, whose images no other document can name', () => {
+test('an export leaves out the stack, which its Compose file describes', () => {
   const exported = ok('apply', '--export', '--project', 'shop');
-  expect(exported).toContain('kind: volume');
-  expect(exported).not.toContain('kind: instance');
+  expect(exported).toContain('kind: profile');
+  expect(exported).not.toMatch(/kind: (instance|volume)/);
 });
 
 test('a new tag and a new variable update their service, and the data stays', async () => {
-  ok('exec', '--project', 'shop', 'db', '--', 'sh', '-c', 'echo order >/data/rows');
+  ok('exec', '--project', 'shop', 'shop-db', '--', 'sh', '-c', 'echo order >/data/rows');
   expect(apply('2', 'hi')).toMatchObject({ status: 0, stderr: '' });
   await shows('web app2 hi order');
   expect(apply('2', 'hi', '--dry-run').status).toBe(0);
@@ -121,7 +121,7 @@ test.each([
   ['an image that does not become healthy', 'broken', 'later'],
   ['a variable that ends the program', '2', 'fatal'],
 ])('%s is rolled back', async (_, tag, greeting) => {
-  expect(apply(tag, greeting)).toMatchObject({ status: 1, stderr: expect.stringContaining('Its former configuration is back') });
+  expect(apply(tag, greeting)).toMatchObject({ status: 1, stderr: expect.stringContaining('The stack is back as it was') });
   await shows('web app2 hi order');
   expect(apply('2', 'hi', '--dry-run').status).toBe(0);
 });
@@ -138,11 +138,15 @@ test('a removed variable has the value of the image again, and one that equals t
   await shows('web app2 default1 order');
 });
 
-test('the update of an image that keeps data on its root disk needs a confirmation', () => {
-  registry.publish('app', 'stateful', {
-    files: { 'www/cgi-bin/ask': answer('') },
-    config: { Cmd: ['httpd', '-f', '-h', '/www'], Volumes: { '/state': {} } },
-  });
-  expect(apply('stateful', 'hi').status).toBe(0);
-  expect(apply('2', 'hi').stderr).toMatch(/keeps data in \/state.*confirm that with --yes/s);
+// The server learns of a VOLUME only from an instance that has the image, so one apply too late.
+test.failing("the data in an image's VOLUME outlasts an update, although the file names no volume for it", () => {
+  for (const tag of ['state1', 'state2'])
+    registry.publish('app', tag, {
+      files: { 'www/cgi-bin/ask': answer('') },
+      config: { Cmd: ['httpd', '-f', '-h', '/www'], Volumes: { '/state': {} } },
+    });
+  expect(apply('state1', 'hi').status).toBe(0);
+  ok('exec', '--project', 'shop', 'shop-app', '--', 'sh', '-c', 'echo kept >/state/file');
+  expect(apply('state2', 'hi').status).toBe(0);
+  expect(ok('exec', '--project', 'shop', 'shop-app', '--', 'cat', '/state/file')).toBe('kept');
 });
