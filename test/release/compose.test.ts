@@ -138,8 +138,7 @@ test('a removed variable has the value of the image again, and one that equals t
   await shows('web app2 default1 order');
 });
 
-// The server learns of a VOLUME only from an instance that has the image, so one apply too late.
-test.failing("the data in an image's VOLUME outlasts an update, although the file names no volume for it", () => {
+test("the data in an image's VOLUME outlasts an update, although the file names no volume for it", () => {
   for (const tag of ['state1', 'state2'])
     registry.publish('app', tag, {
       files: { 'www/cgi-bin/ask': answer('') },

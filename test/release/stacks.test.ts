@@ -151,7 +151,9 @@ describeIf(hasStackServers(), "needs Debian's PostgreSQL, Redis and nginx")('two
 
   test('one comes back whole from an update that damages its tables and fails its health check', async () => {
     const started = pair.ok('list', 'blog', '-f', 'csv', '-c', 'np');
-    expect(pair.refusal(...file('shop', 2))).toMatch(/shop-app is unhealthy[^]*ALTER TABLE[^]*The stack is back as it was/);
+    expect(pair.refusal(...file('shop', 2))).toMatch(
+      /shop-app is unhealthy[^]*column "item" does not exist[^]*The stack is back as it was/,
+    );
     await untilServed('shop', serverOf('shop'));
     expect(pair.ok('storage', 'volume', 'snapshot', 'list', 'pool', 'shop_tables', '-f', 'csv')).toMatch(/^rolled-back-/);
     expect(pair.ok(...file('shop', 1), '--dry-run')).toMatch(/^No changes/);
@@ -167,7 +169,7 @@ describeIf(hasStackServers(), "needs Debian's PostgreSQL, Redis and nginx")('two
   });
 
   test('come back from the backup of one service', async () => {
-    const [password, repository] = [join(pair.member('m1').dir, 'password'), join(pair.member('m1').dir, 'repository')];
+    const [password, repository] = ['password', 'repository'].map((name) => join(pair.member('w').dir, name)) as [string, string];
     writeFileSync(password, 'secret');
     pair.ok('backup', 'repository', 'create', 'offsite', repository, '--password-file', password);
     pair.ok('backup', 'create', 'offsite', 'blog-db');

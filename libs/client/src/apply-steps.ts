@@ -43,15 +43,23 @@ export class ApplySteps {
     this.client = client.useProject('');
   }
 
-  /** @throws Error that says how far it came */
-  async follow({ prepare = [], changes }: Pick<ApplyPlan, 'prepare' | 'changes'>, onMade: (change: ApplyChange) => void): Promise<void> {
+  /** @param batches The changes of each are made side by side. @throws Error that says how far it came */
+  async follow(
+    { prepare = [], changes }: Pick<ApplyPlan, 'prepare' | 'changes'>,
+    onMade: (change: ApplyChange) => void,
+    batches: readonly (readonly ApplyChange[])[] = changes.map((change) => [change]),
+  ): Promise<void> {
     await this.prepare(prepare);
-    for (const [done, change] of changes.entries()) {
-      await this.carryOut(change).catch(async (error: unknown) => {
-        const progress = `${done} of ${changes.length} changes were made. Fix the cause, and apply again`;
-        throw new Error(`${messageOf(error)}\n${await this.resumeStopped()}${progress}`, { cause: error });
-      });
-      onMade(change);
+    let done = 0;
+    for (const batch of batches) {
+      const outcomes = await Promise.allSettled(batch.map((change) => this.carryOut(change)));
+      const made = batch.filter((_, at) => outcomes[at]?.status === 'fulfilled');
+      for (const change of made) onMade(change);
+      done += made.length;
+      const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason as unknown] : []));
+      if (errors.length === 0) continue;
+      const progress = `${done} of ${changes.length} changes were made. Fix the cause, and apply again`;
+      throw new Error(`${errors.map(messageOf).join('\n')}\n${await this.resumeStopped()}${progress}`, { cause: errors[0] });
     }
   }
 

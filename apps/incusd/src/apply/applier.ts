@@ -1,7 +1,15 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
-import { type ApplyName, type ApplyObject, type ApplyPlan, type ApplyRunPost, applyTitle, bareObject } from '@incus/api/server/apply.js';
+import {
+  type ApplyChange,
+  type ApplyName,
+  type ApplyObject,
+  type ApplyPlan,
+  type ApplyRunPost,
+  applyTitle,
+  bareObject,
+} from '@incus/api/server/apply.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -9,6 +17,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { isUnlimited } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import { ImageSource, isRemote, type SourceImage } from '../images/image-source.port.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import type { Operation } from '../operations/operation.js';
 import { StoreOf } from '../store.port.js';
 import { ApplyPlanner } from './apply-planner.js';
@@ -22,6 +31,7 @@ import { StackUpdates } from './updates/stack-updates.js';
 import { updateScope } from './updates/update-scope.js';
 import type { HeldSet } from './run/set-locks.js';
 import { type Run, SetRuns } from './run/set-runs.js';
+import { batchesOf } from './run/batches.js';
 
 type Planned = Awaited<ReturnType<ApplyPlanner['plan']>>;
 
@@ -33,6 +43,7 @@ export class Applier {
     @Inject(SetRuns) private readonly runs: SetRuns,
     @Inject(ApplyPlanner) private readonly planner: ApplyPlanner,
     @Inject(StackUpdates) private readonly updates: StackUpdates,
+    @ThisMemberOf private readonly thisMember: ThisMember,
     @ImageSource private readonly images: ImageSource,
   ) {}
 
@@ -76,19 +87,26 @@ export class Applier {
     if (hasCheckpoint) planned = await this.planned(run, post, { ...facts, pulled: planned.pulled, hasCheckpoint });
     const { plan, objects } = planned;
     const before = held.record.written;
-    const follow = (): Promise<void> =>
-      run.steps.follow(plan, (change) => {
-        run.made(change);
-        run.progress(`Applying: ${plan.changes.indexOf(change) + 1} of ${plan.changes.length}`);
-      });
+    const created = new Set(plan.changes.flatMap((change) => (change.action === 'create' ? [objectUrl(change)] : [])));
+    // The run may end after any step.
     const either = this.editable(run.caller, objects).flatMap((one) => {
-      const had = before[objectUrl(one)];
-      return had === undefined ? [] : [[objectUrl(one), writtenByEither(had, writtenBy(one))] as const];
+      const [url, had] = [objectUrl(one), before[objectUrl(one)]];
+      if (created.has(url)) return [[url, writtenBy(one)] as const];
+      return had === undefined ? [] : [[url, writtenByEither(had, writtenBy(one))] as const];
     });
     await this.saveWritten(held, { ...before, ...Object.fromEntries(either) });
-    await (hasCheckpoint ? this.updates.carryOut(run, held, { scope, plan, objects, before }) : follow());
+    await (hasCheckpoint ? this.updates.carryOut(run, held, { scope, plan, objects, before }) : this.follow(run, post.set, planned));
     if (!hasCheckpoint) await this.updates.close(run, held, { isOutdated: scope !== undefined });
     return objects;
+  }
+
+  private follow(run: Run, set: string, { plan, objects }: Planned): Promise<void> {
+    let count = 0;
+    const onMade = (change: ApplyChange): void => {
+      run.made(change);
+      run.progress(`Applying: ${++count} of ${plan.changes.length}`);
+    };
+    return run.steps.follow(plan, onMade, isStack(set) ? batchesOf(plan.changes, objects, this.thisMember.isClustered) : undefined);
   }
 
   /** The images decide which volumes the services get, and whether they change. So a stack is planned again after a download. */

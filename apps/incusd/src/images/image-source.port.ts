@@ -52,6 +52,6 @@ export interface ImageSource {
   /** Notes the use of an image, for expiry. */
   used(project: string, fingerprint: string): Promise<void>;
   /** Makes the files of the image present on this member, reporting progress on the operation. */
-  ensureLocal(image: SourceImage, operation: Operation): Promise<ImageFiles>;
+  ensureLocal(image: SourceImage, operation?: Operation): Promise<ImageFiles>;
 }
 export const ImageSource = port('ImageSource');

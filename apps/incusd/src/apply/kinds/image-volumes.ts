@@ -10,6 +10,7 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { ImageSource, isRemote, type SourceImage } from '../../images/image-source.port.js';
 import { devicesOfType } from '../../instances/core/device-selectors.js';
+import { ociImageKeys } from '../../instances/oci/image-keys.js';
 import { pathsOffDisks } from '../../instances/oci/image-volumes.js';
 import { StoreOf } from '../../store.port.js';
 import { objectUrl } from '../core/object-names.js';
@@ -72,7 +73,8 @@ export class ImageVolumes {
     if (pulled === undefined && stored?.config[APPLY_KEYS.image] === image) return pathsIn(stored.config[IMAGE_VOLUMES_KEY]);
     const known =
       pulled ?? (source !== null && isRemote(source) ? await this.images.cached({ ...caller, project }, source, 'container') : undefined);
-    return pathsIn(known?.properties[IMAGE_VOLUMES_KEY.slice('image.'.length)]);
+    const keys = known && (await ociImageKeys(known, known.files ?? (await this.images.ensureLocal(known))));
+    return pathsIn(keys?.[IMAGE_VOLUMES_KEY]);
   }
 }
 

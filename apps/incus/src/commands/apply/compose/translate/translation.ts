@@ -115,7 +115,11 @@ export class Translation {
       ...this.attempt(() => securityKeys(service, stack)),
       ...this.attempt(() => limitKeys(service)),
       ...connection?.config,
-      ...given({ 'oci.files': filesText, [SERVICE_KEY]: stack.server.hasStacks && key }),
+      ...given({
+        'oci.files': filesText,
+        [SERVICE_KEY]: stack.server.hasStacks && key,
+        'backups.volumes': stack.server.hasStacks && 'stack',
+      }),
       ...own.get('config').textMap(),
     };
     const devices = {
