@@ -149,3 +149,15 @@ test("the data in an image's VOLUME outlasts an update, although the file names 
   expect(apply('state2', 'hi').status).toBe(0);
   expect(ok('exec', '--project', 'shop', 'shop-app', '--', 'cat', '/state/file')).toBe('kept');
 });
+
+test('a job that nothing waits for may end during an update', () => {
+  const directory = join(daemon.dir, 'jobs');
+  mkdirSync(directory);
+  for (const word of ['first', 'second']) {
+    writeFileSync(join(directory, 'compose.yaml'), `services: { job: { image: ${new URL(registry.url).host}/db, command: echo ${word} } }`);
+    ok('apply', '--project', 'shop', '-f', directory);
+  }
+  expect(ok('stack', 'logs', 'jobs', '--project', 'shop')).toMatch(/^job \| first\n(.*\n)*job \| second/);
+  expect(ok('stack', 'show', 'jobs', '--project', 'shop')).toContain('status: Completed');
+  ok('stack', 'down', 'jobs', '--project', 'shop');
+});

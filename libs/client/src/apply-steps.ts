@@ -132,7 +132,7 @@ export class ApplySteps {
       case 'stop':
         return this.stop(step.url, step.seconds);
       case 'wait':
-        return this.untilHealthy(step.url, step.seconds);
+        return this.untilHealthy(step.url, step.seconds, step.may_end === true);
       case 'complete':
         return this.untilCompleted(step.url);
       default:
@@ -178,10 +178,11 @@ export class ApplySteps {
   }
 
   /** A health check ends its start by itself, after its start period and its retries, unless the instance pauses or starts again. */
-  private async untilHealthy(url: string, seconds: number): Promise<void> {
+  private async untilHealthy(url: string, seconds: number, mayEnd: boolean): Promise<void> {
     const [first, untilMs] = [await this.stateOf(url), performance.now() + seconds * 1000];
     for (let state = first; ; state = await this.stateOf(url)) {
       const { status, pid, x_health: health } = state;
+      if (mayEnd && ['Stopped', 'Stopping'].includes(status)) return this.untilCompleted(url);
       if (status !== 'Running' && status !== 'Ready') return this.fail(url, `is not running: its status is ${status}`);
       if (pid !== first.pid) return this.fail(url, 'has ended, and was started again');
       if (health?.status === 'unhealthy') return this.fail(url, `is unhealthy. "incus info ${instanceName(url)}" says why`);

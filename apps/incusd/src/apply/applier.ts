@@ -60,6 +60,8 @@ export class Applier {
         return this.runs.locked(run, post.set, (held) => this.apply(run, held, post));
       // A caller who may change nothing keeps no run waiting. A project that the files create has no lock yet.
       const planned = await this.prepare(run, post, {});
+      if (isOpen && hasProject && planned.plan.changes.length > 0)
+        throw new Fault('forbidden', 'Nothing was changed. To change a stack, you must be allowed to edit all its services');
       await run.steps.follow(planned.plan, run.made);
       if (isOpen && !hasProject && planned.plan.changes.length > 0)
         await this.runs.locked(run, post.set, (held) => this.record(run, held, planned.objects));
@@ -175,12 +177,14 @@ export class Applier {
     return found.project;
   }
 
+  /** The lock of a stack also gives its checkpoints, which are of all its services. */
   private mayChange(caller: Caller, set: string, objects: readonly ApplyObject[]): boolean {
-    return this.store.readNow((view) =>
-      [...objects, ...objectsOfSets(view, markPrefix(caller.project, set))].some(
-        (one) => mayRequest(view, caller, 'PUT', one) || mayRequest(view, caller, 'POST', one, collectionUrl(one)),
-      ),
-    );
+    return this.store.readNow((view) => {
+      const marked = objectsOfSets(view, markPrefix(caller.project, set));
+      const mayEdit = (one: ApplyName): boolean => mayRequest(view, caller, 'PUT', one);
+      if (isStack(set) && !marked.filter(({ kind }) => kind === 'instance').every(mayEdit)) return false;
+      return [...objects, ...marked].some((one) => mayEdit(one) || mayRequest(view, caller, 'POST', one, collectionUrl(one)));
+    });
   }
 }
 

@@ -30,6 +30,7 @@ import { isStack, objectsOfSets } from './core/set-objects.js';
 import { presumedWritten, withForeign } from './core/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
+import { requireSameLayout } from './core/stack-layout.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -59,8 +60,8 @@ export class ApplyPlanner {
   /** @throws Fault `invalid` for a malformed request. What is wrong with single objects is in the plan */
   async plan(caller: Caller, post: ApplyPost, facts: RunFacts = {}): Promise<{ plan: ApplyPlan; objects: readonly ApplyObject[] }> {
     const given = givenObjects(post, caller.project);
-    await this.store.read(() => undefined);
-    const order = orderOf(isStack(post.set) ? await this.imageVolumes.add(caller, given, facts.pulled) : given);
+    await this.store.read((view) => isStack(post.set) && requireSameLayout(view, markPrefix(caller.project, post.set), given));
+    const order = orderOf(isStack(post.set) ? await this.imageVolumes.add(caller, post.set, given, facts.pulled) : given);
     return { plan: await this.bestPlan(caller, post, order, facts), objects: order.objects };
   }
 

@@ -16,6 +16,7 @@ import { SetLocks } from './run/set-locks.js';
 import { SetRuns } from './run/set-runs.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
 import { StackUpdates } from './updates/stack-updates.js';
+import { StackRollback } from './updates/stack-rollback.js';
 
 @Module({
   imports: [ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
@@ -31,8 +32,9 @@ import { StackUpdates } from './updates/stack-updates.js';
     Applier,
     SetLocks,
     SetRuns,
+    StackRollback,
     StackUpdates,
   ],
-  exports: [Applier, SetLocks, SetRuns, StackUpdates],
+  exports: [Applier, SetLocks, SetRuns, StackRollback, StackUpdates],
 })
 export class ApplyModule {}

@@ -21,8 +21,11 @@ import type { HeldSet } from '../apply/run/set-locks.js';
 import { type Run, SetRuns } from '../apply/run/set-runs.js';
 import { stateOf } from '../apply/updates/checkpoint-requests.js';
 import { StackMoves } from './stack-moves.js';
-import { type Service, servicesOf } from '../apply/updates/stack-services.js';
+import type { Service } from '../apply/updates/stack-services.js';
 import { StackUpdates } from '../apply/updates/stack-updates.js';
+import { StackRollback } from '../apply/updates/stack-rollback.js';
+import { servicesIn } from '../apply/updates/checkpoint-objects.js';
+import { unkeptPaths } from '../instances/oci/image-volumes.js';
 
 /** After a longer outage the services may have run for a long time, and only a person can decide to take their data back. */
 const RECOVERY_MS = 15 * 60_000;
@@ -45,6 +48,7 @@ export class StackActions {
     @Inject(SetRuns) private readonly runs: SetRuns,
     @Inject(Applier) private readonly applier: Applier,
     @Inject(StackUpdates) private readonly updates: StackUpdates,
+    @Inject(StackRollback) private readonly rollbacks: StackRollback,
     @Inject(StackMoves) private readonly moves: StackMoves,
     @Log private readonly log: Log,
   ) {}
@@ -65,20 +69,21 @@ export class StackActions {
   async begin(caller: Caller, name: string, { action, member = '' }: StackPost): Promise<Operation> {
     if (member !== '' && action !== 'move') throw invalid(`The action ${quote(action)} takes no member`);
     const [description, method, ...below] = ACTIONS[action];
-    const instances = (await this.visible(caller, name)).filter(({ kind }) => kind === 'instance');
+    const instances = (await this.objects(caller, name)).filter(({ kind }) => kind === 'instance');
     if (instances.length === 0) throw invalid(`Stack ${quote(name)} is down. Apply its file again`);
     for (const one of instances) this.store.readNow((view) => demandRequest(view, caller, method, objectUrl(one, ...below)));
     return this.locked(caller, name, description, (run, held) =>
-      action === 'move' ? this.moves.move(run, this.services(held), member) : this[action](run, held),
+      action === 'move' ? this.moves.move(run, held, servicesIn(this.store, held), member) : this[action](run, held),
     );
   }
 
   /** @throws Fault `not-found`, `forbidden` */
   async beginDown(caller: Caller, name: string, withVolumes: boolean): Promise<Operation> {
-    const doomed = (await this.visible(caller, name)).filter(({ kind }) => withVolumes || kind !== 'volume');
+    const doomed = (await this.objects(caller, name)).filter(({ kind }) => withVolumes || kind !== 'volume');
     if (doomed.length === 0) throw invalid(`Stack ${quote(name)} is down already. Its volumes go with --volumes`);
     for (const one of doomed) this.store.readNow((view) => demandRequest(view, caller, 'DELETE', objectUrl(one)));
     return this.locked(caller, name, 'Taking down stack', async (run, held) => {
+      if (!withVolumes) servicesIn(this.store, held).forEach(requireDataOnVolumes);
       const post = { set: held.record.name, prune: true, merge: true, objects: [], discard: doomed.map(applyTitle) };
       await this.applier.apply(run, held, post, { keepsVolumes: !withVolumes });
       await this.updates.close(run, held, { isOutdated: true });
@@ -96,17 +101,17 @@ export class StackActions {
 
   /** Run-once services run again, as with Compose. */
   private async start(run: Run, held: HeldSet): Promise<void> {
-    for (const { object } of this.services(held)) for (const step of startSteps(object)) await run.steps.take(step);
+    for (const { object } of servicesIn(this.store, held)) for (const step of startSteps(object)) await run.steps.take(step);
   }
 
   private async stop(run: Run, held: HeldSet): Promise<void> {
-    for (const { object, instance } of this.services(held).toReversed()) await run.steps.take(stopStep(object, instance));
+    for (const { object, instance } of servicesIn(this.store, held).toReversed()) await run.steps.take(stopStep(object, instance));
   }
 
   /** A service that is stopped gets its new image, and stays stopped. */
   private async update(run: Run, held: HeldSet): Promise<void> {
     const objects = await Promise.all(
-      this.services(held).map(async ({ object, instance }) => {
+      servicesIn(this.store, held).map(async ({ object, instance }) => {
         if (object.source === null) run.note(`The image of ${object.name} came from no registry, so it is not updated`);
         const isStopped =
           object.state !== 'once' && !isBetweenRestarts(instance.config) && (await stateOf(run, object)).status === 'Stopped';
@@ -120,7 +125,7 @@ export class StackActions {
     const { open, last } = held.record.checkpoints;
     const checkpoint = open ?? last;
     if (checkpoint === undefined) throw invalid('The stack has no update to roll back. To change it, apply the earlier file');
-    run.note(await this.updates.rollBack(run, held, checkpoint));
+    run.note(await this.rollbacks.run(run, held, checkpoint, { savesRoots: true }));
   }
 
   private async recover(run: Run, held: HeldSet): Promise<void> {
@@ -129,17 +134,23 @@ export class StackActions {
     if (open !== undefined && Math.abs(clock.nowMs() - Date.parse(open.createdAt)) < RECOVERY_MS) await this.rollback(run, held);
   }
 
-  private services({ record: { project, name, written } }: HeldSet): Service[] {
-    return this.store.readNow((view) => servicesOf(view, project, name, written));
+  /** All, also those that the caller does not see. @throws Fault `not-found` if it sees none */
+  private objects(caller: Caller, name: string): Promise<SetObject[]> {
+    return this.store.read((view) => {
+      const objects = objectsOfSets(view, markPrefix(caller.project, STACK_SET_PREFIX + name));
+      if (!objects.some((one) => mayRequest(view, caller, 'GET', one))) throw notFound(`Stack ${quote(name)} not found`);
+      return objects;
+    });
   }
+}
 
-  private async visible(caller: Caller, name: string): Promise<SetObject[]> {
-    const objects = await this.store.read((view) =>
-      objectsOfSets(view, markPrefix(caller.project, STACK_SET_PREFIX + name)).filter((one) => mayRequest(view, caller, 'GET', one)),
+/** A stack of release 0.2.0 has the `VOLUME`s of its images on its root disks. @throws Fault `invalid` */
+function requireDataOnVolumes({ instance }: Service): void {
+  const paths = unkeptPaths(instance).join(', ');
+  if (paths !== '')
+    throw invalid(
+      `Nothing was changed. Instance ${quote(instance.name)} keeps data in ${paths}, which is on no volume. Apply the file again, which moves it to one, or give it up with --volumes`,
     );
-    if (objects.length === 0) throw notFound(`Stack ${quote(name)} not found`);
-    return objects;
-  }
 }
 
 const daemonIn = (project: string): Caller => ({

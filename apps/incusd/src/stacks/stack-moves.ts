@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, messageOf } from '@incus/base/fault.js';
+import { pinOf } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -9,7 +10,6 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
 import { isUnlimited } from '../access/authorizer.js';
 import { PlanRunner } from '../evacuation/plan-runner.js';
-import { devicesOfType } from '../instances/core/device-selectors.js';
 import { hostShutdownMs } from '../instances/lifecycle/power-actions.js';
 import { checkTarget } from '../member/member-targets.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -17,6 +17,10 @@ import { StoreOf } from '../store.port.js';
 import type { Run } from '../apply/run/set-runs.js';
 import { stateOf } from '../apply/updates/checkpoint-requests.js';
 import type { Service } from '../apply/updates/stack-services.js';
+import { presentIdentity } from '../access/commit-rights.js';
+import { objectUrl } from '../apply/core/object-names.js';
+import { demandRequest } from '../apply/core/request-rights.js';
+import type { HeldSet } from '../apply/run/set-locks.js';
 
 /** Moves the services of a stack with the steps of an evacuation, which may separate them until the last has moved. */
 @Injectable()
@@ -28,7 +32,7 @@ export class StackMoves {
   ) {}
 
   /** If one service fails to move, the others go back. A further run finishes an interrupted one. */
-  async move(run: Run, services: readonly Service[], member: string): Promise<void> {
+  async move(run: Run, held: HeldSet, services: readonly Service[], member: string): Promise<void> {
     if (!this.thisMember.isClustered) throw invalid("This server isn't part of a cluster");
     if (member === '' || member.startsWith('@')) throw invalid('Name the cluster member that gets the stack');
     const leaving = services.filter(({ instance }) => instance.location !== member);
@@ -41,6 +45,9 @@ export class StackMoves {
     try {
       for (const service of leaving) {
         run.caller.signal.throwIfAborted();
+        held.check();
+        const caller = { ...run.caller, identity: presentIdentity(run.caller) };
+        this.store.readNow((view) => demandRequest(view, caller, 'POST', objectUrl(service.object)));
         run.progress(`Moving ${service.instance.name}`);
         begun.unshift(service);
         await this.moveOne(run, service, member);
@@ -52,12 +59,12 @@ export class StackMoves {
           failures.push(`${one.instance.name}: ${messageOf(cause)}`),
         );
       const outcome = failures.length === 0 ? 'The stack is where it was' : `These did not move back: ${failures.join('; ')}`;
-      throw new Error(`Failed to move ${begun[0]?.instance.name}: ${messageOf(error)}. ${outcome}`, { cause: error });
+      throw new Error(`Failed to move the stack: ${messageOf(error)}. ${outcome}`, { cause: error });
     }
   }
 
   private async moveOne(run: Run, { instance, object }: Service, to: string): Promise<void> {
-    // Members take such steps for administrators only. The rights of others were checked before.
+    // Members take such steps for administrators only. The rights of others are checked before each move.
     const caller = isUnlimited(run.caller) ? run.caller : undefined;
     const take = (step: EvacuationStep): Promise<void> => this.runner.carryOut(caller, instance.id, step, new AbortController().signal);
     if (this.store.readNow((view) => planReplication(view, instance, isSharedPool)).volumes.length > 0)
@@ -71,12 +78,10 @@ export class StackMoves {
 
 /** @throws Fault `invalid` */
 function requireMovable(view: View, instance: InstanceRecord, member: string): void {
-  const path = devicesOfType(instance.expandedDevices, 'disk').find(([, { pool, source }]) => !pool && source?.startsWith('/'))?.[1][
-    'source'
-  ];
+  const pin = pinOf(instance.expandedDevices);
   const obstacle =
-    path === undefined
+    pin === undefined
       ? volumeObstacle(view, planReplication(view, instance, isSharedPool), getNode(view, member).id)
-      : `It uses the host path ${path}. Keep that data in a volume`;
+      : `It uses ${pin} of its host`;
   if (obstacle !== undefined) throw invalid(`Nothing was changed. Instance ${quote(instance.name)} cannot move: ${obstacle}`);
 }

@@ -1,10 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
-import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
+import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { isRestrictedProject, listed } from '@incus/api/projects/project-restrictions.js';
 import { APPLY_KEYS, bareObject } from '@incus/api/server/apply.js';
 import { SERVICE_KEY, STACK_SET_PREFIX, type Stack, type StackLayout, type StackService } from '@incus/api/server/stack.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type AppliedSetRecord, findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -20,6 +21,7 @@ import { mayRequest } from '../apply/core/request-rights.js';
 import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
 import { SetLocks } from '../apply/run/set-locks.js';
 import { type Service, servicesOf } from '../apply/updates/stack-services.js';
+import { isPlainService } from '../apply/core/stack-layout.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 
@@ -52,7 +54,7 @@ export class StacksService {
       const services = servicesOf(view, caller.project, STACK_SET_PREFIX + name, {}).filter(({ object }) =>
         mayRequest(view, caller, 'GET', object),
       );
-      const isPlain = services.some(({ instance }) => (instance.config[SERVICE_KEY] ?? instance.name) === instance.name);
+      const isPlain = services.some(({ instance }) => isPlainService(instance));
       const plain = `the stack uses the network of the default profile. To change that, run "incus stack down ${name}", which keeps its volumes`;
       const reason = services.length === 0 ? whyNoNetworks(view, caller) : isPlain ? whyNoNetworks(view, caller) || plain : '';
       return { own_networks: reason === '', reason };
@@ -87,7 +89,7 @@ export class StacksService {
     const shown = own.filter(({ object }) => namesOf('instance').includes(object.name));
     const services = await Promise.all(shown.map(async (one) => serviceOf(one, await states(one))));
     const { open, last } = record?.checkpoints ?? {};
-    const checkpoint = open?.isComplete ? open : last;
+    const checkpoint = open?.phase === 'taken' ? open : last;
     return {
       ...{
         id: record?.id ?? 0,
@@ -113,16 +115,19 @@ export class StacksService {
   }
 }
 
-function serviceOf({ instance, object }: Service, state: InstanceState | undefined): StackService {
+function serviceOf({ instance }: Service, state: InstanceState | undefined): StackService {
   const { name, config, location, expandedDevices } = instance;
-  const exit = object.state === 'once' && state?.status === 'Stopped' ? config[EXIT_STATUS_KEY] : undefined;
+  const exit = state?.status === 'Stopped' ? config[EXIT_STATUS_KEY] : undefined;
   return {
     ...{ name: config[SERVICE_KEY] ?? name, instance: name, image: config[APPLY_KEYS.image] ?? '', location },
-    status: exit === undefined ? (state?.status ?? 'Unknown') : exit === '0' ? 'Completed' : 'Failed',
+    status: exit ? endOf(config, exit) : (state?.status ?? 'Unknown'),
     health: state?.x_health?.status ?? '',
     ports: devicesOfType(expandedDevices, 'proxy').map(([, { listen, connect = '' }]) => `${listen} -> ${connect.split(':').at(-1)}`),
   };
 }
+
+const endOf = (config: ConfigMap, exit: string): string =>
+  isBetweenRestarts(config) ? 'Restarting' : exit === '0' ? 'Completed' : 'Failed';
 
 /** @returns Empty if a new stack gets networks of its own. */
 function whyNoNetworks(view: View, caller: Caller): string {

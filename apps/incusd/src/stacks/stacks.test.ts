@@ -120,6 +120,37 @@ describe('a stack', () => {
     expect((await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', shop('200'))).changes).toEqual([]);
   });
 
+  test('keeps a service running through a rollback that a later run has added', async () => {
+    expect([await apply(shop('200')), await apply(shop('200', service('later', { config: version('1') })))]).toEqual(['', '']);
+    expect(await act('rollback')).toBe('');
+    expect(await releases()).toEqual(['db 100 Running', 'later 1 Running', 'web 100 Running']);
+  });
+
+  test('sets a volume aside that a failed update has created for a service', async () => {
+    const { objects, ...rest } = shop('100');
+    const devices = { more: { type: 'disk', pool: 'pool', source: 'more', path: '/more' } };
+    const web = service('web', { config: { ...version('200'), 'security.protection.start': 'true' }, devices });
+    expect(await apply({ ...rest, objects: [...objects.slice(0, 2), { kind: 'volume', name: 'more', pool: 'pool' }, web] })).toContain(
+      'The stack is back',
+    );
+    expect(await slice.ok('GET', '/1.0/storage-pools/pool/volumes/custom')).toContainEqual(expect.stringContaining('/more-rolled-back-'));
+    expect((await show()).volumes).toEqual(['pool/data']);
+  });
+
+  test('is not rolled back over an instance that has come to use its volume', async () => {
+    expect(await apply(shop('200'))).toBe('');
+    const devices = { data: (await instance('db')).devices['data'] };
+    expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: 'other', source: { type: 'none' }, devices }))).toBe('');
+    expect(await act('rollback')).toContain('volume pool/data is now used outside the stack');
+    expect(await releases()).toEqual(expect.arrayContaining(['db 200 Running', 'web 200 Running']));
+  });
+
+  test('does not go down with data on a root disk', async () => {
+    await slice.ok('PATCH', '/1.0/instances/web', { config: { 'image.oci.volumes': '/state' } });
+    expect(await slice.outcome(await slice.ask('DELETE', STACK))).toContain('keeps data in /state, which is on no volume');
+    expect(await releases()).toHaveLength(2);
+  });
+
   test('refuses a rollback that lacks a snapshot before it stops anything', async () => {
     expect(await apply(shop('200'))).toBe('');
     expect(await slice.outcome(await slice.ask('DELETE', `${DATA}/snapshots/${(await show()).checkpoint?.snapshot}`))).toBe('');
@@ -218,6 +249,12 @@ describe('a tenant', () => {
     expect(await slice.outcome(begun)).toContain('revoked');
     expect(await names()).toHaveLength(1);
   });
+});
+
+test('a client of 0.2.0 does not start the services of a newer stack a second time', async () => {
+  const post = (name: string, config: object) => ({ set: 'compose.shop', objects: [service(name, { config: { ...config } })] });
+  expect(await apply(post('shop-db', { 'user.compose.service': 'db' }))).toBe('');
+  expect((await slice.ask('POST', '/1.0/x-plans/apply', post('db', {}))).error).toContain('Upgrade yours');
 });
 
 test('a request that claims to be of a run gets nothing, also on the socket', async () => {

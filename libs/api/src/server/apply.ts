@@ -127,8 +127,8 @@ export type ApplyStep =
   | { readonly type: 'start'; readonly url: string }
   /** Shuts it down, and kills it after `seconds`. */
   | { readonly type: 'stop'; readonly url: string; readonly seconds: number }
-  /** Waits until it is healthy, or has run for `seconds` if it has no health check. */
-  | { readonly type: 'wait'; readonly url: string; readonly seconds: number }
+  /** Waits until it is healthy, or has run for `seconds` if it has no health check. With `may_end`, its command may end with status 0. */
+  | { readonly type: 'wait'; readonly url: string; readonly seconds: number; readonly may_end?: true }
   /** Waits until its command has ended, which must be with status 0. */
   | { readonly type: 'complete'; readonly url: string };
 

@@ -1,5 +1,7 @@
 /** `/1.0/x-stacks`: the services, volumes and networks of one Compose file. See `docs/instances/stacks.md`. */
 
+import type { DevicesMap } from '../values/config-map.js';
+
 export const STACKS_EXTENSION = 'x_stacks';
 /** A stack is the set of this prefix and its name. */
 export const STACK_SET_PREFIX = 'compose.';
@@ -10,7 +12,7 @@ export interface StackService {
   readonly name: string;
   readonly instance: string;
   readonly image: string;
-  /** That of the instance; `Completed` or `Failed` once the command of a run-once service has ended; `Unknown` on a silent member. */
+  /** That of the instance; `Completed`, `Failed` or `Restarting` once its command has ended; `Unknown` on a silent member. */
   readonly status: string;
   /** Empty without a health check. */
   readonly health: string;
@@ -70,3 +72,16 @@ export function stackNetworkName(project: string, stack: string, network: string
   const start = stack.toLowerCase().replace(/[^a-z0-9]/g, '');
   return `${/^[a-z]/.test(start) ? start.slice(0, 6) : 'stack'}-${hash.toString(36).padStart(8, '0').slice(-8)}`;
 }
+
+/** Every member has these, and no service keeps data in them. */
+const SYSTEM_PATH = /^\/(etc\/(localtime|timezone)|usr\/share\/zoneinfo(\/.*)?|(usr\/)?lib\/modules)$/;
+const HOST_DEVICE = /^(unix-.*|gpu|usb|pci|infiniband)$/;
+
+export const hostPathsOf = (devices: DevicesMap): string[] =>
+  Object.values(devices).flatMap(({ type, pool, source = '' }) =>
+    type === 'disk' && !pool && source.startsWith('/') && !SYSTEM_PATH.test(source) ? [source] : [],
+  );
+
+/** The host path or the name of the host device that keeps a service on its member. */
+export const pinOf = (devices: DevicesMap): string | undefined =>
+  hostPathsOf(devices)[0] ?? Object.keys(devices).find((name) => HOST_DEVICE.test(devices[name]?.['type'] ?? ''));

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { IMAGE_VOLUMES_KEY } from '@incus/api/instances/oci-config.js';
 import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/apply.js';
+import { SERVICE_KEY, STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
@@ -25,6 +26,9 @@ const nameOfPath = (path: string): string =>
     .replace(/^-|-$/g, '')
     .slice(-32)}-${createHash('sha256').update(path).digest('hex').slice(0, 4)}`;
 
+const prefixOf = (set: string, { name, config }: ApplyObject): string =>
+  `${set.slice(STACK_SET_PREFIX.length)}_${config[SERVICE_KEY] ?? name}_`;
+
 /** Gives each `VOLUME` of a service's image a custom volume, unless the file has a disk there. */
 @Injectable()
 export class ImageVolumes {
@@ -34,16 +38,23 @@ export class ImageVolumes {
   ) {}
 
   /** @param pulled By the link of the instance. Before its download, an image that the server lacks adds nothing. */
-  async add(caller: Caller, objects: readonly ApplyObject[], pulled?: ReadonlyMap<string, SourceImage>): Promise<ApplyObject[]> {
+  async add(
+    caller: Caller,
+    set: string,
+    objects: readonly ApplyObject[],
+    pulled?: ReadonlyMap<string, SourceImage>,
+  ): Promise<ApplyObject[]> {
     const all: ApplyObject[] = [];
     const described = new Set(objects.map((one) => objectUrl(one)));
     for (const object of objects) {
       const isVisible = (view: View): boolean => findProject(view, object.project) !== undefined && mayRequest(view, caller, 'GET', object);
-      const disks = object.kind === 'instance' && this.store.readNow(isVisible) ? await this.disksOf(caller, object, pulled) : {};
+      const disks = object.kind === 'instance' && this.store.readNow(isVisible) ? await this.disksOf(caller, set, object, pulled) : {};
       const volumes = Object.values(disks).map(({ pool = '', source = '' }) => ({
         ...bareObject('volume', source),
         pool,
         project: object.project,
+        // A disk may have followed a rename.
+        exclusive: source.startsWith(prefixOf(set, object)),
       }));
       all.push(...volumes.filter((one) => !described.has(objectUrl(one))), { ...object, devices: { ...object.devices, ...disks } });
     }
@@ -51,7 +62,12 @@ export class ImageVolumes {
   }
 
   /** A volume stays when a newer image no longer names its path, since its data may still be needed. */
-  private async disksOf(caller: Caller, wanted: ApplyObject, pulled: ReadonlyMap<string, SourceImage> | undefined): Promise<DevicesMap> {
+  private async disksOf(
+    caller: Caller,
+    set: string,
+    wanted: ApplyObject,
+    pulled: ReadonlyMap<string, SourceImage> | undefined,
+  ): Promise<DevicesMap> {
     const stored = this.store.readNow((view) => findInstance(view, wanted.project, wanted.name));
     const declared = await this.declaredPaths(caller, wanted, stored, pulled?.get(objectUrl(wanted)));
     const had = devicesOfType(stored?.devices ?? {}, 'disk').filter(([name]) => name.startsWith(DEVICE));
@@ -62,7 +78,7 @@ export class ImageVolumes {
     const missing = pool === undefined ? [] : pathsOffDisks(declared, { ...stored?.devices, ...given });
     const added = missing.map((path): [string, ConfigMap] => [
       DEVICE + nameOfPath(path),
-      { type: 'disk', path, pool: pool ?? '', source: `${wanted.name}_${nameOfPath(path)}`, 'initial.copy': 'true' },
+      { type: 'disk', path, pool: pool ?? '', source: prefixOf(set, wanted) + nameOfPath(path), 'initial.copy': 'true' },
     ]);
     return { ...kept, ...Object.fromEntries(added) };
   }

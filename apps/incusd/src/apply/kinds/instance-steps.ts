@@ -1,3 +1,6 @@
+import { restartPolicyOf } from '@incus/api/instances/restart-policy.js';
+import { SERVICE_KEY } from '@incus/api/server/stack.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type { ApplyCondition, ApplyName, ApplyObject, ApplyStep } from '@incus/api/server/apply.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { objectUrl } from '../core/object-names.js';
@@ -10,7 +13,12 @@ const stateUrl = (instance: ApplyName): string => objectUrl(instance, 'state');
 
 export const startStep = (instance: ApplyName): ApplyStep => ({ type: 'start', url: stateUrl(instance) });
 
-export const trialStep = (instance: ApplyName): ApplyStep => ({ type: 'wait', url: stateUrl(instance), seconds: TRIAL_SECONDS });
+/** A service that nothing restarts after a success may be a job, so it may end with status 0. */
+export function trialStep(instance: ApplyObject, seconds = TRIAL_SECONDS): ApplyStep {
+  const { config } = instance;
+  const isJob = SERVICE_KEY in config && (!isTrue(config['boot.autorestart']) || restartPolicyOf(config)?.onlyOnFailure === true);
+  return { type: 'wait', url: stateUrl(instance), seconds, ...(isJob ? { may_end: true } : {}) };
+}
 
 export function stopStep(instance: ApplyName, { expandedConfig }: Pick<InstanceRecord, 'expandedConfig'>): ApplyStep {
   const seconds = Math.max(1, Number(expandedConfig['boot.host_shutdown_timeout'] || STOP_SECONDS));
@@ -19,7 +27,7 @@ export function stopStep(instance: ApplyName, { expandedConfig }: Pick<InstanceR
 
 export const completionStep = (instance: ApplyName): ApplyStep => ({ type: 'complete', url: stateUrl(instance) });
 
-export const healthStep = (instance: ApplyName): ApplyStep => ({ type: 'wait', url: stateUrl(instance), seconds: 0 });
+const healthStep = (instance: ApplyName): ApplyStep => ({ type: 'wait', url: stateUrl(instance), seconds: 0 });
 
 const CONDITIONS: Readonly<Record<ApplyCondition, (instance: ApplyName) => ApplyStep[]>> = {
   started: () => [],

@@ -50,7 +50,7 @@ export class HeldSet {
     const { id, written, checkpoints } = this.record;
     await this.store.transaction(async (tx) => {
       if (this.isLost(holderOfSet(tx, id))) return;
-      if (Object.keys(written).length === 0 && checkpoints.open === undefined) deleteAppliedSet(tx, id);
+      if (Object.keys(written).length === 0 && (checkpoints.open ?? checkpoints.last) === undefined) deleteAppliedSet(tx, id);
       else updateAppliedSet(tx, { ...this.record, nodeId: checkpoints.open === undefined ? null : this.record.nodeId, operation: '' });
     });
   }

@@ -40,3 +40,6 @@ export async function thaw(sender: Sender, instance: ApplyName): Promise<void> {
   if ((await stateOf(sender, instance)).status === 'Frozen')
     await sender.finalSteps.send('PUT', objectUrl(instance, 'state'), { body: { action: 'unfreeze' } });
 }
+
+export const rename = ({ finalSteps }: Sender, object: ApplyName, name: string): Promise<void> =>
+  finalSteps.send('POST', urlOf(object), { body: { name } });

@@ -1,18 +1,17 @@
-import { Injectable } from '@nestjs/common';
-import { conflict, messageOf } from '@incus/base/fault.js';
-import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
-import { type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
-import type { Checkpoint, Kept } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import { type ApplyName, type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
+import type { Checkpoint } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
 import { StoreOf } from '../../store.port.js';
-import { markPrefix, objectUrl } from '../core/object-names.js';
-import { objectsOfSets } from '../core/set-objects.js';
-import { completionStep, healthStep, startSteps, stopStep, trialStep } from '../kinds/instance-steps.js';
+import { nameOf, objectUrl } from '../core/object-names.js';
+import { completionStep, trialStep } from '../kinds/instance-steps.js';
 import type { HeldSet } from '../run/set-locks.js';
 import type { Run } from '../run/set-runs.js';
-import { deleteSnapshot, forAll, freeze, requireSnapshot, restoreSnapshot, stateOf, takeSnapshot, thaw } from './checkpoint-requests.js';
-import { type Service, servicesOf } from './stack-services.js';
+import { deleteSnapshots, isUp, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
+import { forAll, freeze, takeSnapshot, thaw } from './checkpoint-requests.js';
+import { StackRollback } from './stack-rollback.js';
 import type { UpdateScope } from './update-scope.js';
 
 interface Update {
@@ -23,14 +22,13 @@ interface Update {
   readonly before: Checkpoint['written'];
 }
 
-/** Such as `before-update-20260130-142501-7f3a`. */
-const snapshotName = (start: string, { operation }: Run): string =>
-  `${start}-${clock.timestamp().slice(0, 19).replace(/[-:]/g, '').replace('T', '-')}-${operation.id.slice(0, 4)}`;
-
 /** Updates a stack whole or not at all, with its data (decision 83). Call each method with the lock of the stack. */
 @Injectable()
 export class StackUpdates {
-  constructor(@StoreOf private readonly store: Store) {}
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(StackRollback) private readonly rollback: StackRollback,
+  ) {}
 
   /** @throws Error that says what became of the stack */
   async carryOut(run: Run, held: HeldSet, update: Update): Promise<void> {
@@ -46,9 +44,9 @@ export class StackUpdates {
       run.progress('Waiting for the services');
       await forAll(update.objects, (object) => this.verify(run, update.plan, object, working));
     } catch (error) {
-      const outcome = await this.rollBack(run, held, checkpoint).catch(
-        (cause: unknown) => `The rollback failed too: ${messageOf(cause)}. Fix the cause, and run "incus stack rollback"`,
-      );
+      const outcome = await this.rollback
+        .run(run, held, checkpoint, { savesRoots: false })
+        .catch((cause: unknown) => `The rollback failed too: ${messageOf(cause)}. Fix the cause, and run "incus stack rollback"`);
       throw new Error(`${messageOf(error).trimEnd()}\n${outcome}`, { cause: error });
     }
     for (const change of changes.slice(0, firstDeletion)) run.made(change);
@@ -56,47 +54,16 @@ export class StackUpdates {
     await run.steps.follow({ changes: changes.slice(firstDeletion) }, run.made);
   }
 
-  /** @returns What it did, for people. @throws Before it stops anything if a snapshot is missing */
-  async rollBack(run: Run, held: HeldSet, checkpoint: Checkpoint): Promise<string> {
-    const { snapshot, added, running, written } = checkpoint;
-    const [volumes, changed] = [this.required(held, checkpoint.volumes), this.present(held, checkpoint.changed)];
-    await forAll([...volumes, ...changed], (one) =>
-      requireSnapshot(run, one, snapshot).catch((error: unknown) => {
-        throw new Error(`Cannot read snapshot ${snapshot} of ${applyTitle(one)}: ${messageOf(error)}`, { cause: error });
-      }),
-    );
-    run.progress('Rolling back');
-    const { last } = held.record.checkpoints;
-    // From here on the stack is neither version, which a crash must not hide.
-    await held.update({ checkpoints: { last: last?.snapshot === snapshot ? undefined : last, open: { ...checkpoint, isComplete: true } } });
-    const services = this.services(held);
-    for (const { object, instance } of services.toReversed()) await run.finalSteps.take(stopStep(object, instance));
-    const saved = snapshotName('rolled-back', run);
-    await forAll(volumes, (one) => takeSnapshot(run, one, saved));
-    for (const { object } of services.filter((one) => added.includes(one.object.name)))
-      await run.finalSteps.take({ type: 'send', method: 'DELETE', url: objectUrl(object) });
-    await forAll([...volumes, ...changed], (one) => restoreSnapshot(run, one, snapshot));
-    await held.update({ written, checkpoints: { last: held.record.checkpoints.last } });
-    const failures = await this.start(
-      run,
-      this.services(held).filter(({ object }) => running.includes(object.name)),
-    );
-    await this.deleteSnapshots(run, held, checkpoint);
-    const kept = volumes.length === 0 ? '' : ` What its volumes had since is in their snapshot ${saved}.`;
-    const outcome = `The stack is back as it was at ${checkpoint.createdAt}.${kept}`;
-    if (failures.length > 0) run.note(`These services did not start again: ${failures.join('; ')}`);
-    return outcome;
-  }
-
-  /** Removes a checkpoint that was never completed. */
+  /** Removes a checkpoint that was never completed, and ends a rollback that has restored everything. */
   async clearAway(run: Run, held: HeldSet): Promise<void> {
     const { open, last } = held.record.checkpoints;
-    if (open?.isComplete !== false) return;
+    if (open?.phase === 'restored') await this.rollback.finish(run, held, open);
+    if (open?.phase !== 'taking') return;
     await forAll(
-      this.services(held).filter(({ object }) => open.running.includes(object.name)),
+      servicesIn(this.store, held).filter(({ object }) => open.running.includes(object.name)),
       ({ object }) => thaw(run, object),
     );
-    await this.deleteSnapshots(run, held, open);
+    await deleteSnapshots(this.store, run, held, open);
     await held.update({ checkpoints: { last } });
   }
 
@@ -109,27 +76,29 @@ export class StackUpdates {
     const kept = isOutdated ? undefined : (open ?? last);
     if (open === undefined && kept === last) return;
     await held.update({ checkpoints: { last: kept } });
-    for (const one of [open, last]) if (one !== undefined && one !== kept) await this.deleteSnapshots(run, held, one);
+    for (const one of [open, last]) if (one !== undefined && one !== kept) await deleteSnapshots(this.store, run, held, one);
   }
 
   /** @returns Also the names of the services that work. */
   private async takeCheckpoint(
     run: Run,
     held: HeldSet,
-    { scope, plan, before }: Update,
+    { scope, plan, objects, before }: Update,
   ): Promise<{ checkpoint: Checkpoint; working: string[] }> {
     await this.close(run, held, { isOutdated: false });
-    const services = await Promise.all(this.services(held).map(async (one) => ({ ...one, state: await stateOf(run, one.object) })));
-    const up = services.filter(
-      ({ object, instance, state }) => (state.status !== 'Stopped' || isBetweenRestarts(instance.config)) && object.state !== 'once',
-    );
+    const services = await observe(run, servicesIn(this.store, held));
+    const up = services.filter(isUp);
     const checkpoint = {
       ...{ snapshot: snapshotName('before-update', run), createdAt: clock.timestamp(), volumes: scope.volumes, changed: scope.changed },
       added: plan.changes.flatMap(({ kind, action, name }) => (kind === 'instance' && action === 'create' ? [name] : [])),
+      addedVolumes: newVolumesOf(
+        objects.filter((one) => scope.changed.some((other) => objectUrl(other) === objectUrl(one))),
+        plan,
+      ),
       ...{ running: up.map(({ object }) => object.name), written: before },
     };
     const { last } = held.record.checkpoints;
-    await held.update({ checkpoints: { last, open: { ...checkpoint, isComplete: false } } });
+    await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taking' } } });
     run.progress('Taking snapshots');
     try {
       await forAll(scope.changed, (one) => takeSnapshot(run, one, checkpoint.snapshot));
@@ -145,7 +114,7 @@ export class StackUpdates {
       await this.clearAway(run, held);
       throw new Error(`Nothing was changed. Failed to take the snapshots before the update: ${messageOf(error)}`, { cause: error });
     }
-    await held.update({ checkpoints: { last, open: { ...checkpoint, isComplete: true } } });
+    await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taken' } } });
     const working = up.filter(({ state }) => ['Running', 'Ready'].includes(state.status) && state.x_health?.status !== 'unhealthy');
     return { checkpoint, working: working.map(({ object }) => object.name) };
   }
@@ -155,44 +124,13 @@ export class StackUpdates {
     if (object.kind !== 'instance') return;
     const hasStarted = changes.some((one) => objectUrl(one) === objectUrl(object) && one.steps.some(({ type }) => type === 'start'));
     if (hasStarted) await run.steps.take(object.state === 'once' ? completionStep(object) : trialStep(object));
-    else if (working.includes(object.name) && object.state === 'running') await run.steps.take(healthStep(object));
+    else if (working.includes(object.name) && object.state === 'running') await run.steps.take(trialStep(object, 0));
   }
+}
 
-  /** One that fails does not keep the others down. @returns The failures */
-  private async start(run: Run, services: readonly Service[]): Promise<string[]> {
-    const failures: string[] = [];
-    const names = services.map(({ object }) => object.name);
-    for (const { object } of services)
-      for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => names.includes(name)) }))
-        await run.finalSteps.take(step).catch((error: unknown) => failures.push(`${object.name}: ${messageOf(error)}`));
-    return failures;
-  }
-
-  private async deleteSnapshots(run: Run, held: HeldSet, { snapshot, volumes, changed }: Checkpoint): Promise<void> {
-    await forAll(this.present(held, [...volumes, ...changed]), (one) =>
-      deleteSnapshot(run, one, snapshot).catch((error: unknown) =>
-        run.note(`Snapshot ${snapshot} of ${applyTitle(one)} is no longer needed, but was not deleted: ${messageOf(error)}`),
-      ),
-    );
-  }
-
-  private services({ record: { project, name, written } }: HeldSet): Service[] {
-    return this.store.readNow((view) => servicesOf(view, project, name, written));
-  }
-
-  /** Those that the stack still has, each on its present member. */
-  private present({ record }: HeldSet, kept: readonly Kept[]): Kept[] {
-    const own = this.store.readNow((view) => objectsOfSets(view, markPrefix(record.project, record.name), ['volume', 'instance']));
-    return kept.flatMap((one) =>
-      own.filter(({ kind, id }) => kind === one.kind && id === one.id).map(({ location }) => ({ ...one, location })),
-    );
-  }
-
-  /** A volume that is left out would not match the others. @throws Fault `conflict` */
-  private required(held: HeldSet, volumes: readonly Kept[]): Kept[] {
-    const present = this.present(held, volumes);
-    const gone = volumes.find(({ id }) => !present.some((one) => one.id === id));
-    if (gone !== undefined) throw conflict(`Cannot roll back: ${applyTitle(gone)} was deleted or renamed since the update`);
-    return present;
-  }
+function newVolumesOf(services: readonly ApplyObject[], { changes }: ApplyPlan): ApplyName[] {
+  const disks = services.flatMap(({ devices }) => Object.values(devices));
+  const isAttached = ({ pool, name }: ApplyName): boolean =>
+    disks.some((disk) => disk['pool'] === pool && disk['source']?.split('/')[0] === name);
+  return changes.filter((one) => one.kind === 'volume' && one.action === 'create' && isAttached(one)).map(nameOf);
 }

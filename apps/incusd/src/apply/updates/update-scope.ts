@@ -3,6 +3,7 @@ import { Fault } from '@incus/base/fault.js';
 import type { ApplyChange, ApplyMessage, ApplyPlan } from '@incus/api/server/apply.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
+import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Kept } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
@@ -32,15 +33,18 @@ const startsNewVersion = ({ restarts, steps, differences }: ApplyChange): boolea
 
 /** @returns Undefined if the plan updates no service of the stack. */
 export function updateScope(view: View, caller: Caller, set: string, { changes }: ApplyPlan): UpdateScope | undefined {
-  const updates = changes.filter(({ kind, action }) => kind === 'instance' && action === 'update');
+  const all = objectsOfSets(view, markPrefix(caller.project, set), ['volume', 'instance']);
+  const own = all.filter((one) => mayRequest(view, caller, 'GET', one));
+  const isOf = (change: ApplyChange, one: SetObject): boolean => objectUrl(change) === objectUrl(one);
+  const updates = changes.filter(
+    (change) => change.kind === 'instance' && change.action === 'update' && own.some((one) => isOf(change, one)),
+  );
   const first = updates.find(startsNewVersion);
   if (first === undefined) return undefined;
-  const own = objectsOfSets(view, markPrefix(caller.project, set), ['volume', 'instance']).filter((one) =>
-    mayRequest(view, caller, 'GET', one),
-  );
   const services = own.flatMap((one) => (one.kind === 'instance' ? (findInstanceById(view, one.id) ?? []) : []));
-  const volumes = own.filter((one) => one.kind === 'volume' && isOnlyUsedBy(view, one, services)).map(keptOf);
-  const changed = own.filter((one) => updates.some((change) => objectUrl(change) === objectUrl(one))).map(keptOf);
+  const isWritten = (one: SetObject): boolean => services.flatMap(writableDisks).some((disk) => isOn(disk, one));
+  const volumes = own.filter((one) => one.kind === 'volume' && isWritten(one) && !hasOtherUsers(view, one, services)).map(keptOf);
+  const changed = own.filter((one) => updates.some((change) => isOf(change, one))).map(keptOf);
   const obstacle = obstacleTo(view, caller, [...volumes, ...changed]);
   const notes =
     obstacle === undefined
@@ -50,13 +54,13 @@ export function updateScope(view: View, caller: Caller, set: string, { changes }
 }
 
 /** A restore would take the data of other instances back too. */
-function isOnlyUsedBy(view: View, { stored: { pool, project, name } }: SetObject, services: readonly InstanceRecord[]): boolean {
-  const isUser = (service: InstanceRecord): boolean => writableDisks(service).some((disk) => isOn(disk, { pool, name }));
-  const nodeId = services.find(isUser)?.nodeId;
-  const volume = nodeId === undefined ? undefined : findStorageVolume(view, { pool, project, name, type: 'custom', nodeId });
+export function hasOtherUsers(view: View, { stored }: SetObject, services: readonly InstanceRecord[]): boolean {
+  // A volume on shared storage has no member, and each finds it.
+  const nodeId = findNode(view, stored.location)?.id ?? services[0]?.nodeId ?? 0;
+  const volume = findStorageVolume(view, { ...stored, type: 'custom', nodeId });
   const isService = (user: VolumeUser): boolean =>
     user.kind === 'instances' && services.some((one) => one.project === user.project && one.name === user.name);
-  return volume !== undefined && customVolumeUsers(view, volume).every(isService);
+  return volume !== undefined && !customVolumeUsers(view, volume).every(isService);
 }
 
 const writableDisks = ({ expandedDevices }: InstanceRecord) =>

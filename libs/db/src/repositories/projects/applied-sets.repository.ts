@@ -28,6 +28,8 @@ export interface Checkpoint {
   readonly changed: readonly Kept[];
   /** Names of the instances that the update creates. */
   readonly added: readonly string[];
+  /** The volumes that it creates for those in `changed`, which fill them from their root disks. */
+  readonly addedVolumes: readonly ApplyName[];
   /** Names of the instances that ran. */
   readonly running: readonly string[];
   readonly written: Readonly<Record<string, Written>>;
@@ -36,8 +38,8 @@ export interface Checkpoint {
 export interface Checkpoints {
   /** Before the last update that succeeded. */
   readonly last?: Checkpoint | undefined;
-  /** Before the update that is under way, or was interrupted. It is stored before its first snapshot, and `isComplete` after the last. */
-  readonly open?: (Checkpoint & { readonly isComplete: boolean }) | undefined;
+  /** Before the update that is under way, or was interrupted. It is stored before its first snapshot. */
+  readonly open?: (Checkpoint & { readonly phase: 'taking' | 'taken' | 'restored' }) | undefined;
 }
 
 export interface AppliedSetRecord {

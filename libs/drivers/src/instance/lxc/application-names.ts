@@ -37,7 +37,9 @@ export async function prepareNames(spec: Named, files: ApplicationFiles): Promis
 /** See dhcp-hosts.c. The DHCP client does not know routed NICs. */
 export function hostsTemplate(spec: Named): string {
   const host = hostnameOf(spec);
-  const names = [...new Set([host, host.split('.')[0], spec.name])].join(' ');
+  const domain = spec.config['oci.hostname'] && !host.includes('.') ? spec.config['oci.dns.domain'] : undefined;
+  // The first name is the one that `hostname -f` prints.
+  const names = [...new Set([...(domain ? [`${host}.${domain}`] : []), host, host.split('.')[0], spec.name])].join(' ');
   const routed = spec.nics.every((nic) => nic.routed !== undefined) ? spec.nics[0]?.routed : undefined;
   const own = withoutPrefix(routed?.addresses[0] ?? '@own');
   return `${LOCAL_HOSTS}${extraHosts(spec, routed?.gateways[0]?.via ?? '@gateway')}${own}\t${names}\n`;

@@ -1,5 +1,6 @@
 /** Where the services of a stack may run in a cluster. */
 import type { ApplyObject } from '@incus/api/server/apply.js';
+import { hostPathsOf, pinOf } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { given } from './known-keys.js';
 import { shortened, type Stack } from './stack.js';
@@ -10,24 +11,14 @@ export interface Placed {
   readonly bridges: readonly string[];
 }
 
-/** Every member has these, and no service keeps data in them. */
-const SYSTEM_PATH = /^\/(etc\/(localtime|timezone)|usr\/share\/zoneinfo(\/.*)?|(usr\/)?lib\/modules)$/;
-const HOST_DEVICE = /^(unix-.*|gpu|usb|pci|infiniband)$/;
-
-const hostPathsOf = ({ devices }: ApplyObject): string[] =>
-  Object.values(devices).flatMap(({ type, pool, source = '' }) =>
-    type === 'disk' && !pool && source.startsWith('/') && !SYSTEM_PATH.test(source) ? [source] : [],
-  );
-
-const isPinned = ({ object }: Placed): boolean =>
-  hostPathsOf(object).length > 0 || Object.values(object.devices).some(({ type = '' }) => HOST_DEVICE.test(type));
+const isPinned = ({ object }: Placed): boolean => pinOf(object.devices) !== undefined;
 
 /** What a service has on its member, each as a path. Two services share one if it is, or contains, one of the other. */
 function holdingsOf({ object, bridges }: Placed, { server }: Stack): string[] {
   const volumes = Object.values(object.devices).flatMap(({ pool, source }) =>
     pool && source && !server.sharedPools.includes(pool) ? [`volume/${pool}/${source.split('/')[0]}`] : [],
   );
-  const paths = hostPathsOf(object).filter((path) => path !== '/');
+  const paths = hostPathsOf(object.devices).filter((path) => path !== '/');
   const namespace = object.config['oci.network'] ?? `instance:${object.name}`;
   return [...volumes, ...paths, ...bridges.map((name) => `bridge/${name}`), namespace].map((holding) => `${holding}/`);
 }

@@ -1,0 +1,107 @@
+import { Injectable } from '@nestjs/common';
+import { conflict, messageOf } from '@incus/base/fault.js';
+import { applyTitle } from '@incus/api/server/apply.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
+import type { Checkpoint } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { StoreOf } from '../../store.port.js';
+import { objectUrl } from '../core/object-names.js';
+import type { SetObject } from '../core/set-objects.js';
+import { startSteps, stopStep } from '../kinds/instance-steps.js';
+import type { HeldSet } from '../run/set-locks.js';
+import type { Run } from '../run/set-runs.js';
+import { deleteSnapshots, isUp, objectsIn, observe, present, servicesIn, snapshotName } from './checkpoint-objects.js';
+import { forAll, rename, requireSnapshot, restoreSnapshot, takeSnapshot } from './checkpoint-requests.js';
+import type { Service } from './stack-services.js';
+import { hasOtherUsers } from './update-scope.js';
+
+/** Brings a stack back to a checkpoint. Each part can be repeated after a crash. Call it with the lock of the stack. */
+@Injectable()
+export class StackRollback {
+  constructor(@StoreOf private readonly store: Store) {}
+
+  /**
+   * @param savesRoots The changed services have run for a while, so their root disks are kept too.
+   * @returns What it did, for people. @throws Before it stops anything, where that can be foreseen
+   */
+  async run(run: Run, held: HeldSet, given: Checkpoint, { savesRoots }: { readonly savesRoots: boolean }): Promise<string> {
+    const { snapshot } = given;
+    const [volumes = [], changed = []] = [given.volumes, given.changed].map((kept) => present(this.store, held, kept));
+    const services = await observe(run, servicesIn(this.store, held));
+    const [added, saved] = [
+      services.filter(({ object }) => given.added.includes(object.name)),
+      savesRoots ? [...volumes, ...changed] : volumes,
+    ];
+    this.requirePossible(given, { volumes, services, added, saved });
+    await forAll([...volumes, ...changed], (one) =>
+      requireSnapshot(run, one, snapshot).catch((error: unknown) => {
+        throw new Error(`Cannot read snapshot ${snapshot} of ${applyTitle(one)}: ${messageOf(error)}`, { cause: error });
+      }),
+    );
+    run.progress('Rolling back');
+    // Services that a later run has added or started run on.
+    const later = services.filter((one) => isUp(one) && !changed.some(({ id }) => id === one.instance.id)).map(({ object }) => object.name);
+    const checkpoint = { ...given, running: [...new Set([...given.running, ...later])] };
+    const last = held.record.checkpoints.last?.snapshot === snapshot ? undefined : held.record.checkpoints.last;
+    // From here on the stack is neither version, which a crash must not hide.
+    await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taken' } } });
+    for (const { object, instance } of services.toReversed()) await run.finalSteps.take(stopStep(object, instance));
+    const name = snapshotName('rolled-back', run);
+    await forAll(saved, (one) => takeSnapshot(run, one, name));
+    for (const { object } of added) await run.finalSteps.take({ type: 'send', method: 'DELETE', url: objectUrl(object) });
+    await forAll([...volumes, ...changed], (one) => restoreSnapshot(run, one, snapshot));
+    await this.setAside(run, held, checkpoint, name);
+    await held.update({
+      written: { ...held.record.written, ...checkpoint.written },
+      checkpoints: { last, open: { ...checkpoint, phase: 'restored' } },
+    });
+    await this.finish(run, held, checkpoint);
+    const kept = saved.length === 0 ? '' : ` What was written since is in the snapshots ${name}.`;
+    return `The stack is back as it was at ${checkpoint.createdAt}.${kept}`;
+  }
+
+  /** What follows the restores. A service that fails to start does not keep the others down. */
+  async finish(run: Run, held: HeldSet, checkpoint: Checkpoint): Promise<void> {
+    const { running } = checkpoint;
+    for (const { object } of servicesIn(this.store, held).filter((one) => running.includes(one.object.name)))
+      for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => running.includes(name)) }))
+        await run.finalSteps
+          .take(step)
+          .catch((error: unknown) => run.note(`After the rollback, ${object.name} has a problem: ${messageOf(error)}`));
+    await deleteSnapshots(this.store, run, held, checkpoint);
+    await held.update({ checkpoints: { last: held.record.checkpoints.last } });
+  }
+
+  /** The services are back on their root disks. A later update would attach these volumes with the data of this one. */
+  private async setAside(run: Run, held: HeldSet, { addedVolumes }: Checkpoint, suffix: string): Promise<void> {
+    for (const volume of objectsIn(this.store, held).filter((one) => addedVolumes.some((other) => objectUrl(other) === objectUrl(one)))) {
+      await rename(run, volume, `${volume.name}-${suffix}`);
+      run.note(`The new ${applyTitle(volume)} is now ${quote(`${volume.name}-${suffix}`)}. Delete it when you no longer need it`);
+    }
+  }
+
+  /** @throws Fault `conflict`, `forbidden` */
+  private requirePossible(
+    checkpoint: Checkpoint,
+    {
+      volumes,
+      saved,
+      services,
+      added,
+    }: Record<'volumes' | 'saved', readonly SetObject[]> & Record<'services' | 'added', readonly Service[]>,
+  ): void {
+    // A volume that is left out would not match the others.
+    const gone = checkpoint.volumes.find(({ id }) => !volumes.some((one) => one.id === id));
+    if (gone !== undefined) throw conflict(`Cannot roll back: ${applyTitle(gone)} was deleted or renamed since the update`);
+    const guarded = added.find(({ instance }) => isTrue(instance.expandedConfig['security.protection.delete']));
+    if (guarded !== undefined)
+      throw conflict(`Cannot roll back: the update has added ${applyTitle(guarded.object)}, which has security.protection.delete`);
+    const instances = services.map(({ instance }) => instance);
+    this.store.readNow((view) => {
+      const shared = volumes.find((one) => hasOtherUsers(view, one, instances));
+      if (shared !== undefined) throw conflict(`Cannot roll back: ${applyTitle(shared)} is now used outside the stack. Detach it there`);
+      if (saved[0] !== undefined) requireSnapshotsAllowed(view, saved[0].project, saved.length);
+    });
+  }
+}
