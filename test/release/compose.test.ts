@@ -158,6 +158,7 @@ test('a job that nothing waits for may end during an update', () => {
     ok('apply', '--project', 'shop', '-f', directory);
   }
   expect(ok('stack', 'logs', 'jobs', '--project', 'shop')).toMatch(/^job \| first\n(.*\n)*job \| second/);
+  expect(ok('apply', '--project', 'shop', '-f', directory, '--dry-run')).toMatch(/^No changes/);
   expect(ok('stack', 'show', 'jobs', '--project', 'shop')).toContain('status: Completed');
   ok('stack', 'down', 'jobs', '--project', 'shop');
 });

@@ -110,12 +110,7 @@ function serverOf(stack: string): Server {
 
 /** Asks from the witness' host, as a client on the LAN. */
 async function untilServed(stack: keyof typeof PORTS, server: Server): Promise<void> {
-  const [program = '', ...args] = [
-    ...pair.lan.on(2),
-    'curl',
-    '-sm2',
-    `http://${pair.lan.address(SERVERS.indexOf(server))}:${PORTS[stack]}/`,
-  ];
+  const [program, ...args] = [...pair.lan.on(2), 'curl', '-sm2', `http://${pair.lan.address(SERVERS.indexOf(server))}:${PORTS[stack]}/`];
   const page = async (): Promise<string> => Buffer.concat(await spawn(program, args).stdout.toArray()).toString();
   await until(async () => (await page()) === `${stack}-order ${stack}-banner`, 90_000, `the page of ${stack} on ${server}`);
 }

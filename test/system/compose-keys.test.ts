@@ -241,7 +241,7 @@ networks:
   });
 
   test('the host name and the files of the resolver are as described', () => {
-    expect(inside('net-web', 'hostname')).toBe('www');
+    expect(inside('net-web', 'hostname; hostname -f')).toBe('www\nwww.shop.test');
     expect(inside('net-web', 'cat /etc/hosts')).toMatch(/10\.134\.0\.99\sprinter[^]*\d\shost\.docker\.internal/);
     const resolver = inside('net-web', 'cat /etc/resolv.conf');
     for (const text of ['127.0.0.11', 'search.test', 'timeout:1']) expect(resolver).toContain(text);

@@ -182,7 +182,7 @@ export class ApplySteps {
     const [first, untilMs] = [await this.stateOf(url), performance.now() + seconds * 1000];
     for (let state = first; ; state = await this.stateOf(url)) {
       const { status, pid, x_health: health } = state;
-      if (mayEnd && ['Stopped', 'Stopping'].includes(status)) return this.untilCompleted(url);
+      if (mayEnd && (status === 'Stopped' || status === 'Stopping' || pid <= 0)) return this.untilCompleted(url);
       if (status !== 'Running' && status !== 'Ready') return this.fail(url, `is not running: its status is ${status}`);
       if (pid !== first.pid) return this.fail(url, 'has ended, and was started again');
       if (health?.status === 'unhealthy') return this.fail(url, `is unhealthy. "incus info ${instanceName(url)}" says why`);

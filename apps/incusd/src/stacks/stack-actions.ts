@@ -124,7 +124,8 @@ export class StackActions {
   private async rollback(run: Run, held: HeldSet): Promise<void> {
     const { open, last } = held.record.checkpoints;
     const checkpoint = open ?? last;
-    if (checkpoint === undefined) throw invalid('The stack has no update to roll back. To change it, apply the earlier file');
+    if (checkpoint === undefined)
+      throw invalid('The stack has no update to roll back, or its project allowed no snapshots. To change it, apply the earlier file');
     run.note(await this.rollbacks.run(run, held, checkpoint, { savesRoots: true }));
   }
 

@@ -72,7 +72,11 @@ export class StackMoves {
     // A root disk on shared storage is not copied.
     const runs = (await stateOf(run, object)).status !== 'Stopped';
     if (runs) await take({ kind: 'stop', graceMs: hostShutdownMs(instance) });
-    await take({ kind: 'move', to }).finally(() => runs && take({ kind: 'start' }));
+    try {
+      await take({ kind: 'move', to });
+    } finally {
+      if (runs) await take({ kind: 'start' });
+    }
   }
 }
 

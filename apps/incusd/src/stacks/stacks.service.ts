@@ -64,7 +64,8 @@ export class StacksService {
   private async stacks(caller: Caller, prefix: string): Promise<Stack[]> {
     const sets = new Map<string, SetObject[]>();
     const isShown = (view: View, one: SetObject): boolean =>
-      one.set.startsWith(`${one.project}/${STACK_SET_PREFIX}`) && mayRequest(view, caller, 'GET', one);
+      one.set.startsWith(`${one.project}/${STACK_SET_PREFIX}`) &&
+      [bareObject('project', one.project), one].every((object) => mayRequest(view, caller, 'GET', object));
     for (const one of await this.store.read((view) => objectsOfSets(view, prefix, KINDS).filter((object) => isShown(view, object))))
       sets.set(one.set, [...(sets.get(one.set) ?? []), one]);
     return asCaller(this.settings.paths.socket, caller, async (client) => {

@@ -145,6 +145,18 @@ describe('a stack', () => {
     expect(await releases()).toEqual(expect.arrayContaining(['db 200 Running', 'web 200 Running']));
   });
 
+  test('is not rolled back without a service that the update has changed', async () => {
+    expect(await apply(shop('200'))).toBe('');
+    expect(await slice.outcome(await slice.ask('DELETE', '/1.0/instances/web?x-force=true'))).toBe('');
+    expect(await act('rollback')).toContain('instance web was deleted or renamed since the update');
+  });
+
+  test('keeps a service whose successor fails', async () => {
+    const objects = [...shop('100').objects.slice(0, 2), service('www', { config: { 'security.protection.start': 'true' } })];
+    expect(await apply({ ...shop('100'), objects, prune: true, discard: ['instance web'] })).toContain('The stack is back');
+    expect(await releases()).toEqual(['db 100 Running', 'web 100 Running']);
+  });
+
   test('does not go down with data on a root disk', async () => {
     await slice.ok('PATCH', '/1.0/instances/web', { config: { 'image.oci.volumes': '/state' } });
     expect(await slice.outcome(await slice.ask('DELETE', STACK))).toContain('keeps data in /state, which is on no volume');

@@ -3,7 +3,7 @@ import { quoted } from '../../output/go-text.js';
 
 const SIGNS = { create: '+', update: '~', delete: '-' } as const;
 /** The server hides the keys that are declared secret. This guesses among the others, such as `user.password`. */
-const SECRET = /pass|secret|token|credential|[._]key$/i;
+const SECRET = /pass|secret|token|credential|auth|[._]key$/i;
 /** Compose files have passwords in these under any name. */
 const OF_SERVICES = /^config\.(environment\.|oci\.(command|entrypoint)$|healthcheck\.command$)/;
 const VALUE_LENGTH_MAX = 100;

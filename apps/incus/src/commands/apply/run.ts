@@ -1,3 +1,4 @@
+import { messageOf } from '@incus/base/fault.js';
 import { type ApplyChange, type ApplyName, type ApplyOutcome, applyTitle } from '@incus/api/server/apply.js';
 import { OperationError } from '@incus/client/api-error.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
@@ -24,6 +25,8 @@ export async function runOnSet(cli: Cli, client: IncusClient, request: Parameter
     return report((await runOperation(client, new Progress(cli.quiet), request)).metadata ?? {});
   } catch (error) {
     if (error instanceof OperationError) report(error.operation.metadata ?? {});
+    if (messageOf(error).includes('canceled by user'))
+      printErrorLine('The server ends the run. It rolls back the update of a stack that has begun');
     throw error;
   }
 }

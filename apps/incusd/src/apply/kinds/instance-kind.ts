@@ -32,7 +32,7 @@ import { imageChange } from './instance-image-change.js';
 import { InstanceImages } from './instance-images.js';
 import { PlannedPorts } from './instance-ports.js';
 import { InstanceStates } from './instance-states.js';
-import { startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
+import { mayBeJob, startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
 import { NewInstances } from './new-instances.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
 import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
@@ -164,9 +164,10 @@ export class InstanceKind implements Kind {
   }
 }
 
-/** A run-once instance starts again until it has succeeded as it is described. */
-function willItRun({ state }: ApplyObject, { config }: InstanceRecord, runs: boolean, isOutdated: boolean): boolean {
-  if (state === 'once') return runs || isOutdated || config[EXIT_STATUS_KEY] !== '0';
+/** A job starts again until it has succeeded as it is described. */
+function willItRun(wanted: ApplyObject, { config }: InstanceRecord, runs: boolean, isOutdated: boolean): boolean {
+  const { state } = wanted;
+  if (state === 'once' || (state === 'running' && mayBeJob(wanted))) return runs || isOutdated || config[EXIT_STATUS_KEY] !== '0';
   return state === '' ? runs : state === 'running';
 }
 

@@ -14,11 +14,13 @@ const stateUrl = (instance: ApplyName): string => objectUrl(instance, 'state');
 export const startStep = (instance: ApplyName): ApplyStep => ({ type: 'start', url: stateUrl(instance) });
 
 /** A service that nothing restarts after a success may be a job, so it may end with status 0. */
-export function trialStep(instance: ApplyObject, seconds = TRIAL_SECONDS): ApplyStep {
-  const { config } = instance;
-  const isJob = SERVICE_KEY in config && (!isTrue(config['boot.autorestart']) || restartPolicyOf(config)?.onlyOnFailure === true);
-  return { type: 'wait', url: stateUrl(instance), seconds, ...(isJob ? { may_end: true } : {}) };
-}
+export const mayBeJob = ({ config }: ApplyObject): boolean =>
+  SERVICE_KEY in config && (!isTrue(config['boot.autorestart']) || restartPolicyOf(config)?.onlyOnFailure === true);
+
+export const trialStep = (instance: ApplyObject, seconds = TRIAL_SECONDS): ApplyStep => ({
+  ...({ type: 'wait', url: stateUrl(instance), seconds } as const),
+  ...(mayBeJob(instance) ? { may_end: true } : {}),
+});
 
 export function stopStep(instance: ApplyName, { expandedConfig }: Pick<InstanceRecord, 'expandedConfig'>): ApplyStep {
   const seconds = Math.max(1, Number(expandedConfig['boot.host_shutdown_timeout'] || STOP_SECONDS));

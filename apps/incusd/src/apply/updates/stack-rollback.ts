@@ -3,7 +3,7 @@ import { conflict, messageOf } from '@incus/base/fault.js';
 import { applyTitle } from '@incus/api/server/apply.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
-import type { Checkpoint } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Checkpoint, Kept } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { StoreOf } from '../../store.port.js';
 import { objectUrl } from '../core/object-names.js';
@@ -33,7 +33,7 @@ export class StackRollback {
       services.filter(({ object }) => given.added.includes(object.name)),
       savesRoots ? [...volumes, ...changed] : volumes,
     ];
-    this.requirePossible(given, { volumes, services, added, saved });
+    this.requirePossible(given, { volumes, changed, services, added, saved });
     await forAll([...volumes, ...changed], (one) =>
       requireSnapshot(run, one, snapshot).catch((error: unknown) => {
         throw new Error(`Cannot read snapshot ${snapshot} of ${applyTitle(one)}: ${messageOf(error)}`, { cause: error });
@@ -86,13 +86,15 @@ export class StackRollback {
     checkpoint: Checkpoint,
     {
       volumes,
+      changed,
       saved,
       services,
       added,
-    }: Record<'volumes' | 'saved', readonly SetObject[]> & Record<'services' | 'added', readonly Service[]>,
+    }: Record<'volumes' | 'changed' | 'saved', readonly SetObject[]> & Record<'services' | 'added', readonly Service[]>,
   ): void {
-    // A volume that is left out would not match the others.
-    const gone = checkpoint.volumes.find(({ id }) => !volumes.some((one) => one.id === id));
+    // What is left out would not match the rest.
+    const isGone = ({ kind, id }: Kept): boolean => ![...volumes, ...changed].some((one) => one.kind === kind && one.id === id);
+    const gone = [...checkpoint.volumes, ...checkpoint.changed].find(isGone);
     if (gone !== undefined) throw conflict(`Cannot roll back: ${applyTitle(gone)} was deleted or renamed since the update`);
     const guarded = added.find(({ instance }) => isTrue(instance.expandedConfig['security.protection.delete']));
     if (guarded !== undefined)

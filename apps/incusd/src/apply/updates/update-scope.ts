@@ -31,7 +31,7 @@ const keptOf = (object: SetObject): Kept => ({ ...nameOf(object), id: object.id 
 const startsNewVersion = ({ restarts, steps, differences }: ApplyChange): boolean =>
   restarts || (steps.some(({ type }) => type === 'start') && differences.some(({ field }) => field !== 'state'));
 
-/** @returns Undefined if the plan updates no service of the stack. */
+/** @returns Undefined if the plan updates or replaces no service of the stack. */
 export function updateScope(view: View, caller: Caller, set: string, { changes }: ApplyPlan): UpdateScope | undefined {
   const all = objectsOfSets(view, markPrefix(caller.project, set), ['volume', 'instance']);
   const own = all.filter((one) => mayRequest(view, caller, 'GET', one));
@@ -39,7 +39,9 @@ export function updateScope(view: View, caller: Caller, set: string, { changes }
   const updates = changes.filter(
     (change) => change.kind === 'instance' && change.action === 'update' && own.some((one) => isOf(change, one)),
   );
-  const first = updates.find(startsNewVersion);
+  const ofServices = (action: string): ApplyChange | undefined => changes.find((one) => one.kind === 'instance' && one.action === action);
+  // A service that was renamed in the file is a new version too.
+  const first = updates.find(startsNewVersion) ?? (ofServices('delete') && ofServices('create'));
   if (first === undefined) return undefined;
   const services = own.flatMap((one) => (one.kind === 'instance' ? (findInstanceById(view, one.id) ?? []) : []));
   const isWritten = (one: SetObject): boolean => services.flatMap(writableDisks).some((disk) => isOn(disk, one));

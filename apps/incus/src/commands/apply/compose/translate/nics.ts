@@ -143,6 +143,8 @@ export function connectionOf(key: string, service: YamlValue, stack: Stack, netw
   if (keepsProfile && mode.text() === '' && namesOf(key, service, stack).length > 0) warnOfNames(key, service, stack);
   const own = keepsProfile ? {} : nicDevices(key, service, stack, nics);
   const effective = keepsProfile ? profileNics(stack).map(([, nic]) => nic) : Object.values(own);
+  if (effective.length === 0 && hasProfile && !service.get('x-incus').isGiven && mode.text() === '')
+    stack.files.warn(service.problem(`it gets no network: the default profile has no NIC, and ${stack.layout.reason}`));
   const isOnMesh = !keepsProfile && (nics[0]?.network?.type ?? typeOf(stack, effective[0])) === 'mesh';
   return {
     config: { ...nameKeys(service), ...given({ 'oci.dns.resolver': !keepsProfile && stack.server.hasStacks && 'true' }) },
