@@ -162,3 +162,31 @@ test('a job that nothing waits for may end during an update', () => {
   expect(ok('stack', 'show', 'jobs', '--project', 'shop')).toContain('status: Completed');
   ok('stack', 'down', 'jobs', '--project', 'shop');
 });
+
+test('limits, subpaths and static IPv6 addresses take effect', async () => {
+  const directory = join(daemon.dir, 'limits');
+  mkdirSync(directory);
+  const image = `${new URL(registry.url).host}/db`;
+  writeFileSync(
+    join(directory, 'compose.yaml'),
+    `services:
+  whole: { image: ${image}, volumes: ["data:/www"], network_mode: none }
+  part:
+    image: ${image}
+    depends_on: [whole]
+    cpus: 0.5
+    pids_limit: 12
+    volumes: [{ type: volume, source: data, target: /part, volume: { subpath: cgi-bin } }]
+    networks: { default: { ipv6_address: "fd42:132::42" } }
+volumes: { data: }
+networks: { default: { enable_ipv6: true, ipam: { config: [{ subnet: "fd42:132::/64" }] } } }`,
+  );
+  ok('apply', '--project', 'shop', '-f', directory);
+  const inside = (line: string) => daemon.incus(['exec', '--project', 'shop', 'limits-part', '--', 'sh', '-c', line], { client: 'ours' });
+  expect(inside('ls /part').stdout).toBe('ask\n');
+  await until(() => inside('ip -6 addr').stdout.includes('fd42:132::42/'), 20_000, 'the static IPv6 address');
+  const state = JSON.parse(ok('query', '/1.0/instances/limits-part/state?project=shop')) as { cpu: { allocated_time: number } };
+  expect(state.cpu.allocated_time).toBe(500_000_000);
+  expect(inside('for n in $(busybox seq 20); do sleep 1 & done').stderr).toContain("can't fork");
+  ok('stack', 'down', 'limits', '--project', 'shop', '--volumes', '--yes');
+});

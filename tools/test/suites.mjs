@@ -127,6 +127,7 @@ export const SUITES = [
   forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings.', INSTANCES, STORAGE),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
   forRelease('networks', 'bridge-projects. host-repair. network-extensions. ovn-', NETWORKS, daemon('host-state/')),
+  slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('apply/')], 'released daemon'),
   slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('apply/ stacks/')], 'stack servers'),
   forRelease('mesh', 'mesh-', NETWORKS, daemon('host-state/ health/')),
   forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
