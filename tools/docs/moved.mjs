@@ -33,6 +33,8 @@ export const MOVED = {
   conformance: 'reference/conformance',
   correctness: 'internals/correctness',
   'docker-in-containers': 'instances/docker-in-containers',
+  'compose#what-is-supported': 'instances/compose#services',
+  'decisions/0051-apply#why-the-client-sends-them': 'decisions/0051-apply#why-requests',
   doctor: 'clusters/health#check-a-host',
   'doctor#apparmor': 'access/security#apparmor',
   'doctor#checks': 'clusters/health#host-checks',

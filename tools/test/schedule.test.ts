@@ -50,7 +50,7 @@ describe('suites', () => {
   test('are chosen by their changed sources', () => {
     const slow = (...changed: string[]): string[] =>
       selected({ tier: 'all', changed }).filter((name) => !selected({ tier: 'ci' }).includes(name));
-    expect(slow('libs/drivers/src/network/registry.ts')).toEqual(['release/networks', 'release/mesh', 'guest/networks']);
+    expect(slow('libs/drivers/src/network/registry.ts')).toEqual(['release/networks', 'release/stacks', 'release/mesh', 'guest/networks']);
     expect(slow('libs/drivers/src/network/registry.test.ts', 'test/release/acme.test.ts')).toEqual(['release/acme']);
     expect(selected({ tier: 'all', changed: ['apps/incusd/src/main.ts'] })).toEqual(selected({ tier: 'ci' }));
     expect(selected({ tier: 'all', changed: [] })).toEqual([]);

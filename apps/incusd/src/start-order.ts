@@ -122,7 +122,7 @@ import { FloatingReconciler } from './floating/floating.reconciler.js';
 import { BackendReporter } from './instances/health-checks/backend-reporter.js';
 import { BgpPrefixes } from './networks/bgp/bgp-prefixes.js';
 import { MeshTargetsReconciler } from './networks/load-balancers/mesh-targets.reconciler.js';
-import { StackActions } from './stacks/stack-actions.js';
+import { StackRecovery } from './stacks/stack-recovery.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -351,7 +351,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
 /** The rollback sends requests to this daemon, and must not race the instances that start with it. */
 async function recoverStacks(nest: INestApplication, lifecycle: Lifecycle): Promise<void> {
   await until(() => lifecycle.phase !== 'starting' && !lifecycle.instancesAreStarting, Infinity, 100);
-  if (lifecycle.phase === 'ready') await nest.get(StackActions).recoverAll();
+  if (lifecycle.phase === 'ready') await nest.get(StackRecovery).recoverAll();
 }
 
 function registerUpgrades(nest: INestApplication): void {

@@ -4,12 +4,8 @@ import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { applyTitle } from '@incus/api/server/apply.js';
 import { STACK_SET_PREFIX, type StackPost } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { setsLockedBy } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
-import { clock } from '../clock.js';
-import { Log } from '../log.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import type { Operation } from '../operations/operation.js';
 import { StoreOf } from '../store.port.js';
 import { markPrefix, objectUrl } from '../apply/core/object-names.js';
@@ -27,9 +23,6 @@ import { StackRollback } from '../apply/updates/stack-rollback.js';
 import { servicesIn } from '../apply/updates/checkpoint-objects.js';
 import { unkeptPaths } from '../instances/oci/image-volumes.js';
 
-/** After a longer outage the services may have run for a long time, and only a person can decide to take their data back. */
-const RECOVERY_MS = 15 * 60_000;
-
 /** The description of each operation, and the request below a service that the caller must be allowed. */
 const ACTIONS = {
   start: ['Starting stack', 'PUT', 'state'],
@@ -44,26 +37,12 @@ const ACTIONS = {
 export class StackActions {
   constructor(
     @StoreOf private readonly store: Store,
-    @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(SetRuns) private readonly runs: SetRuns,
     @Inject(Applier) private readonly applier: Applier,
     @Inject(StackUpdates) private readonly updates: StackUpdates,
     @Inject(StackRollback) private readonly rollbacks: StackRollback,
     @Inject(StackMoves) private readonly moves: StackMoves,
-    @Log private readonly log: Log,
   ) {}
-
-  /** Takes back the updates that the last daemon of this member left unfinished. Call it when the daemon answers requests. */
-  async recoverAll(): Promise<void> {
-    const sets = await this.store.read((view) => setsLockedBy(view, this.thisMember.id));
-    for (const { project, name } of sets.filter(({ checkpoints }) => checkpoints.open !== undefined)) {
-      const operation = this.runs.begin(daemonIn(project), { description: 'Recovering stack' }, (run) =>
-        this.runs.locked(run, name, (held) => this.recover(run, held)),
-      );
-      await operation.done;
-      this.log.warn({ err: operation.failure, project, set: name }, 'the update of a stack was interrupted');
-    }
-  }
 
   /** @throws Fault `not-found`, `forbidden` */
   async begin(caller: Caller, name: string, { action, member = '' }: StackPost): Promise<Operation> {
@@ -129,12 +108,6 @@ export class StackActions {
     run.note(await this.rollbacks.run(run, held, checkpoint, { savesRoots: true }));
   }
 
-  private async recover(run: Run, held: HeldSet): Promise<void> {
-    await this.updates.clearAway(run, held);
-    const { open } = held.record.checkpoints;
-    if (open !== undefined && Math.abs(clock.nowMs() - Date.parse(open.createdAt)) < RECOVERY_MS) await this.rollback(run, held);
-  }
-
   /** All, also those that the caller does not see. @throws Fault `not-found` if it sees none */
   private objects(caller: Caller, name: string): Promise<SetObject[]> {
     return this.store.read((view) => {
@@ -153,8 +126,3 @@ function requireDataOnVolumes({ instance }: Service): void {
       `Nothing was changed. Instance ${quote(instance.name)} keeps data in ${paths}, which is on no volume. Apply the file again, which moves it to one, or give it up with --volumes`,
     );
 }
-
-const daemonIn = (project: string): Caller => ({
-  ...{ identity: { kind: 'unix', username: 'root' }, project, allProjects: false, signal: new AbortController().signal },
-  requestor: { username: 'root', protocol: 'unix', address: '@' },
-});

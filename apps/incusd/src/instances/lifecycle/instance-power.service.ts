@@ -14,7 +14,6 @@ import { InstanceStopService } from './instance-stop.service.js';
 import { PolicyRestarts } from './policy-restarts.js';
 import { actionOf, isDoneByKill, timeoutMsOf, waitsForGuest } from './power-actions.js';
 import { PowerQueue, type QueueOptions } from './power-queue.js';
-import { StopRecords } from './stop-records.js';
 
 /** Applies a power action to an instance: waits for the lock, then calls the service for that action. */
 @Injectable()
@@ -28,7 +27,6 @@ export class InstancePowerService {
     @Inject(InstanceRestartService) private readonly restarts: InstanceRestartService,
     @Inject(InstanceFreezeService) private readonly freezer: InstanceFreezeService,
     @Inject(PolicyRestarts) private readonly policies: PolicyRestarts,
-    @Inject(StopRecords) private readonly records: StopRecords,
   ) {}
 
   async apply(caller: Caller | undefined, given: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
@@ -54,9 +52,9 @@ export class InstancePowerService {
           await this.starts.start(caller, instance, signal, { isStateful: put.stateful });
           return this.policies.resetCount(instance.id);
         case 'stop':
-          if (isWaiting) await this.records.record(instance, options.record);
-          else if (!this.runtime.isRunning(instance.id)) throw alreadyStopped();
-          else await (put.stateful ? this.stops.stopStateful(caller, instance, signal) : this.stops.stop(caller, instance, how));
+          if (isWaiting) return this.policies.stopWaiting(instance, options.record);
+          if (!this.runtime.isRunning(instance.id)) throw alreadyStopped();
+          await (put.stateful ? this.stops.stopStateful(caller, instance, signal) : this.stops.stop(caller, instance, how));
           return this.policies.forget(instance.id);
         case 'restart':
           if (!wasRunning && !isWaiting && interrupted === undefined) throw alreadyStopped();

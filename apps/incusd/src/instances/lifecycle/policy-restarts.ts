@@ -14,7 +14,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { PowerQueue } from './power-queue.js';
-import { StopRecords } from './stop-records.js';
+import { type StopRecord, StopRecords } from './stop-records.js';
 
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 60_000;
@@ -88,6 +88,12 @@ export class PolicyRestarts {
 
   isWaiting(id: number): boolean {
     return this.pauses.has(id) && !this.runtime.isRunning(id);
+  }
+
+  /** A stop during the pause. Must be called while holding the instance's lock. */
+  async stopWaiting(instance: InstanceRecord, how: StopRecord): Promise<void> {
+    await this.records.record(instance, how);
+    this.forget(instance.id);
   }
 
   /** After a start by a user. A guest that has ended again already keeps its pause. */

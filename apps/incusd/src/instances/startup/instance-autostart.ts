@@ -12,7 +12,6 @@ import { isStartProtected } from '../core/security-keys.js';
 import { MoveEnds } from '../migration/ends/move-ends.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
-import { PolicyRestarts } from '../lifecycle/policy-restarts.js';
 import { BootOrder } from './boot-order.js';
 
 /** Starts this member's instances with the daemon, and stops them with the host, in the order of their priorities. */
@@ -26,7 +25,6 @@ export class InstanceAutostart {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(MaintenancePower) private readonly power: MaintenancePower,
     @Inject(GuestEndService) private readonly ends: GuestEndService,
-    @Inject(PolicyRestarts) private readonly policies: PolicyRestarts,
     @Inject(MoveEnds) private readonly moves: MoveEnds,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Inject(DriverFactsService) private readonly driverFacts: DriverFactsService,
@@ -61,8 +59,7 @@ export class InstanceAutostart {
     if (this.thisMember.isWitness) return;
     if (this.thisMember.isEvacuated) return;
     await this.moves.untilRecovered();
-    await this.ends.recordMissedEnds();
-    this.policies.resume(this.order.instances());
+    await this.ends.recordMissedEnds(() => this.order.instances());
     const waiting = this.order
       .instances()
       .filter((instance) => !this.runtime.isRunning(instance.id) && wantsAutostart(instance) && isDue(instance));
