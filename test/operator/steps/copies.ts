@@ -29,6 +29,11 @@ export function copyDependents(world: World, copy: Instance, volumes: Record<str
   }
 }
 
+/** A block volume has one user, unless it has `security.shared`. A copy gets dependent volumes of its own. */
+function hasBlockVolume(world: World, { disks, dependents }: Pick<Instance, 'disks' | 'dependents'>): boolean {
+  return Object.entries(disks).some(([disk, one]) => !(disk in dependents) && world.volumes[one]?.type === 'block');
+}
+
 export const COPY_STEPS: Record<string, StepKind> = {
   copy: {
     weight: 5,
@@ -49,11 +54,7 @@ export const COPY_STEPS: Record<string, StepKind> = {
           const hasChanged = Object.keys(from.dependents).some((disk) => !(disk in source.dependents));
           // A second disk would still name the dependent volume of the source.
           const isTwice = Object.entries(source.disks).some(([disk, one]) => !(disk in source.dependents) && isDependent(world, one));
-          // A block volume has one user, unless it has `security.shared`.
-          const hasBlock = Object.entries(source.disks).some(
-            ([disk, one]) => !(disk in source.dependents) && world.volumes[one]?.type === 'block',
-          );
-          return hasChanged || isTwice || hasBlock || isBroken(source) || (!isEmpty(source.disks) && source.member !== target);
+          return hasChanged || isTwice || hasBlockVolume(world, source) || isBroken(source) || (!isEmpty(source.disks) && source.member !== target);
         },
       };
     },
@@ -71,6 +72,7 @@ export const COPY_STEPS: Record<string, StepKind> = {
           requireThat(isInService(world, from.member), 'a member in service');
           putInstance(world, copyOf(source, { ...get(source.snapshots, snapshot), name, member: from.member, snapshots: {} }));
         },
+        mayFail: (world) => hasBlockVolume(world, get(get(world.instances, key).snapshots, snapshot)),
       };
     },
   },

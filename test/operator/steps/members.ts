@@ -39,8 +39,9 @@ export function restoreMember(member: string, skip: string): Step {
       get(world.members, member);
       world.members[member] = 'Online';
       if (skip) return;
-      for (const instance of instancesOn(world, member)) if (instance.hints.wasRunning === true) instance.status = 'Running';
       for (const instance of awayFrom(world, member)) moveInstance(world, instanceKey(instance), { member });
+      // That includes an instance that came back from a member whose own evacuation had to stop it.
+      for (const instance of instancesOn(world, member)) if (instance.hints.wasRunning === true) instance.status = 'Running';
     },
     mayFail: (world) => isInService(world, member),
   };
