@@ -1,4 +1,5 @@
 /** The effect of each key of a Compose file, in running containers from a local registry. */
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -253,6 +254,37 @@ networks:
     expect([await page(PORT), await page(free), await page(HOST_PORT)]).toEqual(['web', 'web', 'host']);
     expect([asks('net-side', '127.0.0.1'), asks('net-side', 'sql')]).toEqual(['web', 'db']);
     expect(apply('net', files, '--dry-run')).toMatchObject({ status: 0 });
+  });
+});
+
+describe('the keys that loosen the separation from the host', () => {
+  const shared = (): string => pathOf('loose/shared');
+  const mountTmpfs = (path: string): void => {
+    mkdirSync(path, { recursive: true });
+    execFileSync('mount', ['--make-shared', '-t', 'tmpfs', 'tmpfs', path]);
+  };
+
+  beforeAll(() => {
+    mountTmpfs(shared());
+    up('loose', {
+      'compose.yaml': `services:
+  open: { image: $BOX, network_mode: none, security_opt: ["seccomp:unconfined"], volumes: ["./shared:/shared:rslave"] }
+  plain: { image: $BOX, network_mode: none, volumes: ["./shared:/shared:rprivate"] }`,
+    });
+  });
+
+  afterAll(() => void execFileSync('umount', ['--recursive', '--lazy', shared()]));
+
+  test('only a service that is unconfined has no filter of system calls', () => {
+    const mode = (instance: string): string => inside(instance, 'grep Seccomp: /proc/self/status');
+    expect([mode('loose-open'), mode('loose-plain')]).toEqual(['Seccomp:\t0', 'Seccomp:\t2']);
+  });
+
+  test('the propagation of a bind decides whether it shows what the host mounts later', () => {
+    mountTmpfs(join(shared(), 'later'));
+    writeFileSync(join(shared(), 'later/file'), 'mounted');
+    const read = (instance: string): string => inside(instance, 'cat /shared/later/file');
+    expect([read('loose-open'), read('loose-plain')]).toEqual(['mounted', '']);
   });
 });
 
