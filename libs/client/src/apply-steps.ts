@@ -161,7 +161,7 @@ export class ApplySteps {
     }
   }
 
-  /** Its restart policy may start it meanwhile. */
+  /** "Already running" is no error, because the restart policy may start the instance first. */
   private async start(url: string): Promise<void> {
     if ((await this.stateOf(url)).status !== 'Stopped') return;
     await this.send('PUT', url, { body: { action: 'start' } }).catch((error: unknown) => {

@@ -23,7 +23,7 @@ class Reader {
     private readonly tail: string | undefined,
   ) {}
 
-  /** An update may replace the instance meanwhile. */
+  /** Prints the new output. A missing instance is no error, because an update may be replacing it. */
   async readAll(): Promise<void> {
     for (;;) {
       const query = this.cursor === undefined && this.tail !== undefined ? { tail: this.tail } : { after: this.cursor ?? '0' };

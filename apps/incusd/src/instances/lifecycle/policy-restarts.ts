@@ -68,7 +68,7 @@ export class PolicyRestarts {
     for (const timer of this.pauses.values()) clearTimeout(timer);
   }
 
-  /** Records the end of a guest that nobody stopped, and plans its next start if the policy wants one. */
+  /** Records that a guest ended without a stop request, and schedules a restart if its policy asks for one. */
   async afterEnd(instance: InstanceRecord, policy: RestartPolicy, end: RunEnd): Promise<void> {
     const next = nextRestart(policy, this.restarts.get(instance.id), end);
     const startsAgain = next !== undefined && !isStartProtected(instance);
