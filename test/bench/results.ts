@@ -23,6 +23,7 @@ export function writeResult(
     | 'ovn'
     | 'mesh'
     | 'oci'
+    | 'stacks'
     | 'tenants'
     | 'console'
     | 'ceph',

@@ -3,9 +3,10 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
-import { conditions } from './results.js';
+import { conditions, writeResult } from './results.js';
 
 const [SERVICES, ROUNDS] = [10, 7];
+const seconds = (ms = Number.NaN): string => `${(ms / 1000).toFixed(1)} s`;
 
 const registry = await OciRegistry.start();
 const daemon = await TestDaemon.start({ name: 'bench-stacks', environment: registry.environment });
@@ -29,10 +30,12 @@ try {
   // It pulls the image.
   round();
   const times = Array.from({ length: ROUNDS }, round).sort((a, b) => a - b);
-  console.log(conditions());
-  console.log(
-    `${SERVICES} services and their network, on btrfs: median ${times[ROUNDS >> 1]} ms, worst ${times.at(-1)} ms. The target is 3000 ms`,
-  );
+  const text = `## Stacks
+
+\`npm run bench:stacks\`, ${ROUNDS} rounds. ${conditions()} The client applies a Compose file with ${SERVICES} services, a cached image and one network, on a \`btrfs\` pool.
+All run after ${seconds(times[ROUNDS >> 1])} (worst ${seconds(times.at(-1))}). The target is 3 s.`;
+  console.log(text);
+  writeResult('stacks', text);
 } finally {
   await daemon.dispose();
   await registry.stop();

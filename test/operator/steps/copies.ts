@@ -54,7 +54,13 @@ export const COPY_STEPS: Record<string, StepKind> = {
           const hasChanged = Object.keys(from.dependents).some((disk) => !(disk in source.dependents));
           // A second disk would still name the dependent volume of the source.
           const isTwice = Object.entries(source.disks).some(([disk, one]) => !(disk in source.dependents) && isDependent(world, one));
-          return hasChanged || isTwice || hasBlockVolume(world, source) || isBroken(source) || (!isEmpty(source.disks) && source.member !== target);
+          return (
+            hasChanged ||
+            isTwice ||
+            hasBlockVolume(world, source) ||
+            isBroken(source) ||
+            (!isEmpty(source.disks) && source.member !== target)
+          );
         },
       };
     },
