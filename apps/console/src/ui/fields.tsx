@@ -1,12 +1,12 @@
 import { Search } from 'lucide-react';
 import { type ComponentProps, type ReactNode, useId } from 'react';
 
-interface Labelled {
+export interface Labelled {
   readonly label: string;
   readonly hint?: ReactNode;
 }
 
-interface Valued<T> {
+export interface Valued<T> {
   readonly value: T;
   readonly onChange: (value: T) => void;
 }
@@ -16,7 +16,7 @@ type Rest<Tag extends 'input' | 'textarea' | 'select'> = Omit<ComponentProps<Tag
 /** Names and keys are not prose. */
 export const VERBATIM = { autoComplete: 'off', autoCapitalize: 'off', spellCheck: false } as const;
 
-function Field({ label, hint, children }: Labelled & { readonly children: (ids: object) => ReactNode }): ReactNode {
+export function Field({ label, hint, children }: Labelled & { readonly children: (ids: object) => ReactNode }): ReactNode {
   const id = useId();
   return (
     <div className="field">
