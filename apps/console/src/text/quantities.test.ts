@@ -1,3 +1,4 @@
+import { expect, test } from '@jest/globals';
 import { BITS, BYTES, quantityOf, textOf } from './quantities.js';
 
 test.each([
