@@ -19,7 +19,7 @@ const may = {
  * Files that lie directly in such a directory are its contracts or put its parts together, and have no place in the order.
  */
 const orders = {
-  'apps/console/src': 'text api ui editor charts pages shell styles',
+  'apps/console/src': 'text api tray ui editor charts pages shell styles',
   'apps/console/src/pages':
     'login objects backups replication instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',

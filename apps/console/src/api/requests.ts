@@ -3,19 +3,22 @@ import { useEffect, useRef } from 'react';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { Envelope } from '@incus/api/values/envelope.js';
 import { ApiError, ConnectError, hasStatus } from '@incus/client/api-error.js';
+import { path } from '@incus/client/calls.js';
 import { envelopeOf } from '@incus/client/fetch-client.js';
 import { formatBytes, messageOf } from '../text/format.js';
 import { client, loginHeaders } from './client.js';
 import { notify } from './notifications.js';
 import { refreshQueries } from './queries.js';
 
-/** Receives a line about how far the work has come. */
-export type Progress = (text: string) => void;
+/** Receives a line about how far the work has come. @param fraction From 0 to 1, if known. @param operation If the server does the work. */
+export type Progress = (text: string, fraction?: number, operation?: Operation) => void;
 
 interface RequestOptions {
   readonly etag?: string | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly onProgress?: Progress | undefined;
+  /** Cancels the upload or the operation. An operation that cannot be cancelled is awaited to its end. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** After a change, a slow list does not keep the dialog open for longer than this. */
@@ -26,9 +29,10 @@ const REFRESH_WAITED_MS = 1500;
  * @returns The content of the reply, or the operation: ended for a task, as it began for tokens and websockets.
  */
 export async function request<T = unknown>(method: string, url: string, body?: unknown, options: RequestOptions = {}): Promise<T> {
+  options.signal?.throwIfAborted();
   try {
     const { envelope } = await client.call(method, url, { body, etag: options.etag, headers: options.headers });
-    return (await outcomeOf(envelope, options.onProgress)) as T;
+    return (await outcomeOf(envelope, options)) as T;
   } catch (error) {
     if (!(error instanceof ConnectError)) throw error;
     throw new ConnectError('The server does not answer. The change may have been made: check before you repeat it', { cause: error });
@@ -36,26 +40,48 @@ export async function request<T = unknown>(method: string, url: string, body?: u
 }
 
 /** As {@link request}, with a file as the body. `fetch` cannot report the progress of an upload. */
-export async function upload<T = Operation>(url: string, file: Blob, { headers, onProgress }: RequestOptions = {}): Promise<T> {
+export async function upload<T = Operation>(url: string, file: Blob, options: RequestOptions = {}): Promise<T> {
+  const { headers, onProgress, signal } = options;
+  signal?.throwIfAborted();
   const transfer = new XMLHttpRequest();
   await new Promise((resolve, reject) => {
     transfer.open('POST', url);
     for (const [name, value] of Object.entries({ 'content-type': 'application/octet-stream', ...loginHeaders(), ...headers }))
       transfer.setRequestHeader(name, value);
     transfer.upload.addEventListener('progress', ({ loaded }) =>
-      onProgress?.(`Uploading ${formatBytes(loaded)} of ${formatBytes(file.size)}`),
+      onProgress?.(`Uploading ${formatBytes(loaded)} of ${formatBytes(file.size)}`, loaded / Math.max(file.size, 1)),
     );
     transfer.addEventListener('load', resolve);
     transfer.addEventListener('error', () => reject(new ConnectError('The upload was interrupted')));
+    transfer.addEventListener('abort', () => reject(signal?.reason));
+    signal?.addEventListener('abort', () => transfer.abort());
     transfer.send(file);
   });
-  return (await outcomeOf(envelopeOf(transfer.status, transfer.responseText), onProgress)) as T;
+  return (await outcomeOf(envelopeOf(transfer.status, transfer.responseText), options)) as T;
 }
 
-async function outcomeOf({ type, metadata }: Envelope, onProgress: Progress | undefined): Promise<unknown> {
+async function outcomeOf({ type, metadata }: Envelope, { onProgress, signal }: RequestOptions): Promise<unknown> {
   const operation = metadata as Operation;
   if (type !== 'async' || operation.class !== 'task') return metadata;
-  return client.wait(operation, { onProgress: (state) => onProgress?.(progressOf(state)) });
+  const cancel = (): void => cancelOperation(operation);
+  if (signal?.aborted) cancel();
+  signal?.addEventListener('abort', cancel);
+  try {
+    return await client.wait(operation, { onProgress: (state) => onProgress?.(progressOf(state), fractionOf(state), state) });
+  } finally {
+    signal?.removeEventListener('abort', cancel);
+  }
+}
+
+export function cancelOperation({ id, description }: Operation): void {
+  client
+    .call('DELETE', path`/1.0/operations/${id}`)
+    .catch((error: unknown) => notify(`"${description}" continues: ${messageOf(error)}`, 'warning'));
+}
+
+function fractionOf(operation: Operation): number | undefined {
+  const percent = /(\d+)%/.exec(progressOf(operation))?.[1];
+  return percent === undefined ? undefined : Math.min(Number(percent) / 100, 1);
 }
 
 export function progressOf({ description, metadata }: Operation): string {
