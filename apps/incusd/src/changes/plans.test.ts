@@ -76,6 +76,20 @@ test('the plans of a running instance stop it, or are refused as the change is',
   await must('PUT', `${plain}/state`, { action: 'stop', force: true });
 });
 
+test('the plans of power actions name what a stop deletes, and are refused as the action is', async () => {
+  const [brief, state] = ['/1.0/instances/brief', '/1.0/instances/brief/state'];
+  await must('POST', '/1.0/instances', { name: 'brief', source: { type: 'none' }, ephemeral: true });
+  await must('POST', `${brief}/snapshots`, { name: 's' });
+  expect(await plan(state, { action: 'start' })).toEqual(['start instance brief']);
+  await must('PUT', state, { action: 'start' });
+  expect(await plan(state, { action: 'restart' })).toEqual(['stop instance brief', 'start instance brief']);
+  expect(await plan(state, { action: 'stop' })).toEqual(['stop instance brief', 'delete instance brief', 'delete snapshot brief/s']);
+  for (const put of [{ action: 'stop', stateful: true }, { action: 'nap' }])
+    expect(await plan(state, put)).toBe((await slice.ask('PUT', state, put)).error);
+  await must('PUT', state, { action: 'stop', force: true });
+  expect((await slice.ask('GET', brief)).status).toBe(404);
+});
+
 test('the plans of a custom volume name its snapshots and exports, or are refused as the change is', async () => {
   const free = `${VOLUMES}/free`;
   expect(await plan(free, { action: 'delete' })).toEqual([

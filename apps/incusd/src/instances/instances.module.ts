@@ -79,6 +79,7 @@ import { InstanceStartService } from './lifecycle/instance-start.service.js';
 import { InstanceStopService } from './lifecycle/instance-stop.service.js';
 import { MaintenancePower } from './lifecycle/maintenance-power.service.js';
 import { PowerMachine } from './lifecycle/power-machine.js';
+import { PowerPlanController } from './lifecycle/power-plan.controller.js';
 import { PowerOperations } from './lifecycle/power-operations.service.js';
 import { PowerQueue } from './lifecycle/power-queue.js';
 import { StopRecords } from './lifecycle/stop-records.js';
@@ -199,6 +200,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     PlacementClaimsController,
     InstanceUpdateController,
     InstancePlanController,
+    PowerPlanController,
     InstanceAccessController,
     InstanceStateController,
     ExecController,

@@ -26,6 +26,7 @@ import { PROJECT_TEXTS } from '../projects/project-texts.js';
 import { isLiveKey } from '@incus/api/instances/live-keys.js';
 import { BACKUP_TEXTS, BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
 import { freeForm, type KeyRule } from '@incus/api/values/key-rules.js';
+import { formOf } from './key-forms.js';
 
 /** Only administrators set the keys that have a bare check: those of the server, the cluster and projects. */
 type Checks = Readonly<Record<string, Check & Partial<Pick<KeyRule, 'guard' | 'secrecy'>>>>;
@@ -76,7 +77,15 @@ function described(checks: Checks, texts: KeyTexts, more: (name: string) => Fact
       return [
         [
           name,
-          inOrder({ type: typeAccepted(check), ...initial, ...declared(check), ...more(name), shortdesc: about, longdesc: '' }),
+          inOrder({
+            type: typeAccepted(check),
+            ...initial,
+            ...declared(check),
+            ...formOf(name, check),
+            ...more(name),
+            shortdesc: about,
+            longdesc: '',
+          }),
         ] as const,
       ];
     });

@@ -2,6 +2,7 @@ import type { KeyTexts } from '../values/key-text.js';
 import { BACKUP_TEXTS, INSTANCE_BACKUP_TEXTS } from '../values/backup-keys.js';
 import { HEALTH_CHECK_TEXTS } from './health-check.js';
 import { STOCK_VOLATILE_KEYS } from './instance-config-keys.js';
+import { NOTES_KEY, TAGS_KEY } from './annotations.js';
 
 /**
  * What each instance key does and what holds while it is not set, for `GET /1.0/metadata/configuration` and `docs/reference/configuration.md`.
@@ -245,6 +246,8 @@ export const INSTANCE_PATTERN_TEXTS: KeyTexts = {
   'systemd.credential-binary.*': ['A systemd credential whose value is given in base64.'],
   'linux.sysctl.*': ['A sysctl in the container, such as `linux.sysctl.net.ipv4.ip_forward=1`.'],
   'user.*': ['Free-form user data. Lists can be filtered by it.'],
+  [TAGS_KEY]: ['Words that the web console shows and searches, separated by commas.'],
+  [NOTES_KEY]: ['Text that the web console shows with the instance. The guest can read it too.'],
   'volatile.*.host_name': ['Host-side interface name of the NIC.'],
   'volatile.*.bus': ['PCI Express port of a device of a VM, as LXD records it.'],
   'volatile.*.hwaddr': ['MAC address that the NIC was given.'],

@@ -17,6 +17,10 @@ export interface InstanceSummary {
   /** `image.description`, or else `image.os` and `image.release`. */
   image: string;
   ephemeral: boolean;
+  /** Present if it has a saved state. */
+  stateful?: true;
+  /** From its own `user.tags`. Absent if it has none. */
+  tags?: string[];
   created_at: string;
 }
 

@@ -31,9 +31,13 @@ function requireAtLeast(key: string, value: string | undefined, least: number, s
 
 const memoryUnit = (number: number): string => (number <= 64 ? 'GiB' : number < MIB ? 'MiB' : 'KiB');
 
-/** @param key `size` or `size.state`. @throws Fault `invalid` */
-export const requireUsableDiskSize = (key: string, value: string | undefined): void =>
-  requireAtLeast(key, value, DISK_MIN, (number) => (number <= 4096 ? 'GiB' : 'MiB'));
+const DISK_SIZE_KEYS = ['size', 'size.state', 'volume.size'];
+
+/** @param config Of a root disk, a volume or a pool. @param stored Values that are not judged again. @throws Fault `invalid` */
+export function requireUsableDiskSizes(config: Readonly<ConfigMap>, stored: Readonly<ConfigMap> = {}): void {
+  const changed = changedValues(config, stored);
+  for (const key of DISK_SIZE_KEYS) requireAtLeast(key, changed[key], DISK_MIN, (number) => (number <= 4096 ? 'GiB' : 'MiB'));
+}
 
 /**
  * @param type Empty for a profile. @param config Valid, with the profiles merged in. @param stored Values that are not judged again.

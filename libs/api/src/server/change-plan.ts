@@ -30,8 +30,8 @@ export interface VolumePlanPost {
 }
 
 export interface ChangeEffect {
-  readonly effect: 'stop' | 'start' | 'move' | 'replace' | 'delete' | 'keep';
-  readonly kind: 'instance' | 'volume' | 'snapshot' | 'export' | 'backup' | 'replica' | 'role' | 'device';
+  readonly effect: 'stop' | 'start' | 'pause' | 'resume' | 'move' | 'replace' | 'delete' | 'keep';
+  readonly kind: 'instance' | 'volume' | 'snapshot' | 'export' | 'backup' | 'replica' | 'role' | 'device' | 'saved state';
   /** Volumes are `POOL/NAME`. */
   readonly name: string;
   /** For people; may be empty. */

@@ -34,11 +34,9 @@ export class PowerOperations {
     put: InstanceStatePut,
     work: (signal: AbortSignal) => Promise<void>,
   ): Operation {
-    const action = actionOf(put);
-    if (action !== 'stop' && this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
-    if (put.stateful && (action === 'start' || action === 'stop')) for (const instance of instances) this.memory.require(instance, action);
+    this.check(instances, put);
     return this.operations.begin(caller, {
-      description: DESCRIPTIONS[action],
+      description: DESCRIPTIONS[actionOf(put)],
       project,
       resources: instances.length === 0 ? {} : { instances: instances.map((one) => link(one.project, 'instances', one.name)) },
       outlastsDrain: true,
@@ -47,6 +45,13 @@ export class PowerOperations {
         return work(signal);
       },
     });
+  }
+
+  /** @throws Fault */
+  check(instances: readonly InstanceRecord[], put: InstanceStatePut): void {
+    const action = actionOf(put);
+    if (action !== 'stop' && this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
+    if (put.stateful && (action === 'start' || action === 'stop')) for (const instance of instances) this.memory.require(instance, action);
   }
 
   private isCancellable(put: InstanceStatePut, instances: readonly InstanceRecord[]): boolean {

@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { tagsOf } from '@incus/api/instances/annotations.js';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type InstanceSummaryRecord, listInstanceSummaries } from '@incus/db/repositories/instances/instance-summaries.repository.js';
@@ -56,6 +57,8 @@ export class InstanceSummaries {
       description: record.description,
       image: record.image,
       ephemeral: record.ephemeral,
+      ...(record.stateful && { stateful: true as const }),
+      ...(record.tags !== '' && { tags: tagsOf(record.tags) }),
       created_at: record.createdAt,
     }));
   }

@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { requireUsableDiskSize } from '@incus/api/instances/usable-sizes.js';
+import { requireUsableDiskSizes } from '@incus/api/instances/usable-sizes.js';
 import type { StorageVolumePut, StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
@@ -20,7 +20,7 @@ export function newVolumeConfig({ driver, spec }: UsablePool, mounts: PoolMounts
   const config = withPoolPresets(spec.config, 'custom', post.config, contentType);
   requireShortLists([config]);
   mounts.requireKnownToMembers(post.config);
-  if (contentType === 'block') requireUsableDiskSize('size', post.config['size']);
+  requireUsableDiskSizes(post.config);
   const presets = withPoolPresets(spec.config, 'custom', {}, contentType);
   validateChanges(config, presets, (judged) => driver.volumes.validate('custom', judged, post.name, contentType));
   return config;
@@ -35,6 +35,7 @@ export function checkVolumeChange(
 ): void {
   requireShortLists([put.config], [volume.config]);
   mounts.requireKnownToMembers(put.config, volume.config);
+  requireUsableDiskSizes(put.config, volume.config);
   validateChanges(put.config, volume.config, (config) =>
     driver.volumes.validate(volume.type, config, diskName(volume), volume.contentType),
   );

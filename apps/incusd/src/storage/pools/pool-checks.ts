@@ -19,6 +19,7 @@ import {
 import type { View } from '@incus/db/store/store.js';
 import { checkPoolKeys } from './clustered-pools.service.js';
 import type { PoolMounts } from './pool-mounts.js';
+import { requireUsableDiskSizes } from '@incus/api/instances/usable-sizes.js';
 
 interface Scope {
   readonly isClustered: boolean;
@@ -31,6 +32,7 @@ export function checkNewPool(mounts: PoolMounts, post: StoragePoolsPost): void {
   requireName(storagePoolNameError, post.name);
   if (post.driver === '') throw invalid('No driver provided');
   for (const own of [{}, ...Object.values(post.x_member_config ?? {})]) requireShortLists([post.config, own]);
+  for (const config of [post.config, ...Object.values(post.x_member_config ?? {})]) requireUsableDiskSizes(config);
   mounts.requireKnownToMembers(post.config);
   mounts.requireDriverKnownToMembers(post.driver);
 }
@@ -45,6 +47,7 @@ export function checkedPoolChange(
   const put = kept(current, asked, scope);
   requireShortLists([put.config], [current.config]);
   mounts.requireKnownToMembers(put.config, current.config);
+  requireUsableDiskSizes(put.config, current.config);
   validateChanges(put.config, current.config, (config) => driver.pools.validate(config));
   if (current.localStatus === 'Created') checkPoolChange(driver.definition, current.config, put.config);
   return put;

@@ -1,3 +1,4 @@
+import { TAGS_KEY } from '@incus/api/instances/annotations.js';
 import type { View } from '../../store/store.js';
 import { type InstanceTypeName, instanceTypeOf } from './instances.repository.js';
 
@@ -14,12 +15,17 @@ export interface InstanceSummaryRecord {
   readonly image: string;
   readonly ephemeral: boolean;
   readonly createdAt: string;
+  readonly stateful: boolean;
+  /** The start of `user.tags`. */
+  readonly tags: string;
 }
 
-type Columns = readonly [number, number, string, string, number, string, string, string, number, string];
+type Columns = readonly [number, number, string, string, number, string, string, string, number, string, number, string];
 
 const own = (key: string): string => `(SELECT value FROM instances_config WHERE instance_id = i.id AND key = '${key}')`;
 const IMAGE = `coalesce(${own('image.description')}, trim(coalesce(${own('image.os')}, '') || ' ' || coalesce(${own('image.release')}, '')))`;
+/** A tenant's long value must not slow down the list for everybody. */
+const TAGS = `substr(coalesce(${own(TAGS_KEY)}, ''), 1, 512)`;
 
 /**
  * In the order of lists: by project, then by name. All rows come as one JSON text, as in `instance-rows.ts`.
@@ -29,9 +35,11 @@ export function listInstanceSummaries(view: View, project: string | undefined, n
   const ofProject = project === undefined ? '1' : 'pr.name = ?';
   const ofNames = names === undefined ? '1' : 'i.name IN (SELECT value FROM json_each(?))';
   const found = view.get<{ json: string }>(
-    `SELECT json_group_array(json_array(id, node_id, project, name, type, location, description, image, ephemeral, creation_date)) AS json
+    `SELECT json_group_array(json_array(id, node_id, project, name, type, location, description, image, ephemeral, creation_date,
+       stateful, tags)) AS json
      FROM (SELECT i.id, i.node_id, pr.name AS project, i.name, i.type, n.name AS location, i.description, ${IMAGE} AS image, i.ephemeral,
-       i.creation_date FROM instances i JOIN projects pr ON pr.id = i.project_id JOIN nodes n ON n.id = i.node_id
+       i.creation_date, i.stateful, ${TAGS} AS tags
+       FROM instances i JOIN projects pr ON pr.id = i.project_id JOIN nodes n ON n.id = i.node_id
        WHERE ${ofProject} AND ${ofNames} ORDER BY pr.name, i.name)`,
     ...(project === undefined ? [] : [project]),
     ...(names === undefined ? [] : [JSON.stringify(names)]),
@@ -47,6 +55,8 @@ export function listInstanceSummaries(view: View, project: string | undefined, n
     image: columns[7],
     ephemeral: columns[8] === 1,
     createdAt: columns[9],
+    stateful: columns[10] === 1,
+    tags: columns[11],
   }));
 }
 

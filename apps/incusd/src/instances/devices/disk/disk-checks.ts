@@ -1,6 +1,6 @@
 import { existsSync, lstatSync } from 'node:fs';
 import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
-import { requireUsableDiskSize } from '@incus/api/instances/usable-sizes.js';
+import { requireUsableDiskSizes } from '@incus/api/instances/usable-sizes.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
@@ -10,17 +10,16 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { refuseWrappedFile } from '@incus/drivers/instance/qemu/devices/wrapped-disks.js';
-import { devicesOfType } from '../../core/device-selectors.js';
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { AdmissionRequest, InstanceActivity, ValidationRequest } from '../device-type.js';
 import { validateDevice } from '../validation-errors.js';
 import { attachedDisks, isDiskRequired } from './disk-selectors.js';
 
-/** @throws Fault `invalid` for a new size that a VM cannot work with */
-export function requireUsableSizes({ instance, devices, existing, isArriving }: ValidationRequest): void {
-  if (instance?.type !== 'virtual-machine' || isArriving) return;
-  for (const [name, disk] of devicesOfType(devices, 'disk'))
-    for (const key of ['size', 'size.state'])
-      if (disk[key] !== existing[name]?.[key]) validateDevice(name, () => requireUsableDiskSize(key, disk[key]));
+/** @throws Fault `invalid` for a new size of a root disk that cannot work */
+export function requireUsableSizes({ devices, existing, isArriving }: ValidationRequest): void {
+  if (isArriving) return;
+  for (const [name, disk] of Object.entries(devices).filter(([, device]) => isRootDisk(device)))
+    validateDevice(name, () => requireUsableDiskSizes(disk, existing[name]));
 }
 
 /**
