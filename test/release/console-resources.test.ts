@@ -286,7 +286,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     expect(read('/1.0/networks')).not.toContain('/1.0/networks/office');
   });
 
-  test('an ACL gets rules, refuses a stale edit, and is applied to a network', async () => {
+  test('task 11: Firewall rule. An ACL gets rules, refuses a stale edit, and is applied to a network', async () => {
     await admin.click('ACLs');
     await admin.sees('No ACLs yet');
     await admin.inspect('acls-empty');
@@ -394,10 +394,9 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await saveEdit();
     await admin.inspect('profile');
     await admin.click('Devices');
-    await admin.click('Add device');
+    await admin.click('Add NIC');
     await admin.fill('Name', 'eth1');
-    await admin.select('Type', 'nic_bridged');
-    await admin.fill('network', 'lan');
+    await admin.select('Network', 'lan');
     await admin.submit();
     await rename(ODD_NAME);
     expect(read(`/1.0/profiles/${encodeURIComponent(ODD_NAME)}`)).toMatchObject({

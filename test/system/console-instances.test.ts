@@ -40,13 +40,13 @@ withBrowser('instances in the console', () => {
     await bed.dispose();
   });
 
-  test('a new user gets from the empty list to a shell in a new container', async () => {
+  test('task 2: Create a container. A new user gets from the empty list to a shell in a new container', async () => {
     await admin.click('Instances');
     await admin.sees('No instances yet');
     await admin.inspect('instances-empty');
     await admin.click('Create instance');
     await admin.fill('Name', 'web');
-    await admin.fill('Memory in GiB', '0,25');
+    await admin.fill('Memory', '0,25');
     await admin.sees('It will be placed on m1');
     await admin.sees('m2 has 0 instances');
     await admin.sees('debian/13/cloud');
@@ -102,7 +102,7 @@ withBrowser('instances in the console', () => {
     await admin.sees('1 of 3 instances');
     await admin.page.getByLabel('Select all').check();
     await admin.click('Force stop');
-    await admin.sees('data that db has not yet written');
+    await admin.sees('Stop instance db (as in a power cut');
     await admin.submit();
     await admin.row('db').getByText('Stopped').waitFor();
     expect(status('web')).toBe('RUNNING');
@@ -172,12 +172,12 @@ withBrowser('instances in the console', () => {
   });
 
   test('a device is added and removed', async () => {
-    await admin.click('Devices');
+    await admin.click('Hardware');
     await admin.click('Add device');
     await admin.fill('Name', 'zero');
     await admin.select('Type', 'unix-char');
-    await admin.fill('source', '/dev/zero');
-    await admin.fill('path', '/dev/zeros');
+    await admin.fill('Source', '/dev/zero');
+    await admin.fill('Path in the instance', '/dev/zeros');
     await admin.inspect('instance-device-add');
     await admin.submit();
     expect(ok('exec', 'web', '--', 'ls', '/dev/zeros')).toBe('/dev/zeros');
@@ -205,7 +205,7 @@ withBrowser('instances in the console', () => {
     expect(readFileSync(await saved.path(), 'utf8')).toBe('edited\n');
   });
 
-  test('a snapshot is taken and restored, and a backup is downloaded', async () => {
+  test('task 16: Snapshot and roll back. A snapshot is taken and restored, and a backup is downloaded', async () => {
     await admin.go('/instances/db2/snapshots');
     await admin.sees('No snapshots');
     await admin.inspect('instance-snapshots-empty');
@@ -230,7 +230,7 @@ withBrowser('instances in the console', () => {
     expect(ok('snapshot', 'list', 'restored', '--format=csv')).toMatch(/^before,/);
   });
 
-  test('a running container is moved to another member, and has a shell there', async () => {
+  test('task 29: Move an instance. A running container is moved to another member, and has a shell there', async () => {
     await admin.go('/instances/web');
     await admin.choose('More actions', 'Move');
     await admin.select('Member', 'm3');
@@ -299,7 +299,7 @@ withBrowser('instances in the console', () => {
     ).toBe(0);
     await viewer.click('web');
     await viewer.click('Configuration');
-    expect(await names('link', '.tabs')).toEqual(['Overview', 'Configuration', 'Devices', 'Snapshots', 'Backups', 'Replication', 'Logs']);
+    expect(await names('link', '.tabs')).toEqual(['Overview', 'Hardware', 'Configuration', 'Snapshots', 'Backups', 'Replication', 'Logs']);
     expect(await viewer.page.getByLabel('limits.cpu', { exact: true }).isEditable()).toBe(false);
     expect(await names('button', 'main')).toEqual([]);
     await viewer.close();

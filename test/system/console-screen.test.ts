@@ -40,7 +40,7 @@ const LIT_PIXELS = `(() => {
     await bed.dispose();
   });
 
-  test('it boots from an uploaded ISO, shares its screen, and gives its text console to one browser at a time', async () => {
+  test('task 3: VM from an uploaded ISO. It boots from an uploaded ISO, shares its screen, and gives its text console to one browser at a time', async () => {
     const [directory, iso] = [join(daemon.dir, 'media'), join(daemon.dir, 'My Installer (1).iso')];
     mkdirSync(directory);
     copyFileSync(machineFiles().disk, join(directory, 'efi.img'));
@@ -51,7 +51,7 @@ const LIT_PIXELS = `(() => {
     await admin.fill('Name', 'desktop');
     await admin.click('VM from an ISO');
     await admin.page.getByLabel('ISO file').setInputFiles(iso);
-    await admin.fill('Root disk in GiB', '1');
+    await admin.fill('Root disk', '1');
     await admin.inspect('instance-create-iso');
     await admin.click('Create and start');
     await admin.sees(/^Connected$/);

@@ -3,13 +3,16 @@ import type { ChangeEffect, ChangePlan, InstancePlanPost, PlannedAction } from '
 import { ApiError } from '@incus/client/api-error.js';
 import { messageOf } from '../text/format.js';
 import { client } from './client.js';
+import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 
 export interface PlanRequest {
   /** Of the instance or volume. */
   readonly name: string;
   /** Its `x-plan` route. */
   readonly url: string;
-  readonly body: Partial<Omit<InstancePlanPost, 'move' | 'rebuild'>> & { readonly action: PlannedAction; readonly move?: object };
+  readonly body:
+    | (Partial<Omit<InstancePlanPost, 'move' | 'rebuild'>> & { readonly action: PlannedAction; readonly move?: object })
+    | Partial<InstanceStatePut>;
 }
 
 export type PlanAnswer =

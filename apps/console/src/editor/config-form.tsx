@@ -8,6 +8,8 @@ import { SearchField, VERBATIM } from '../ui/fields.js';
 import { Loaded } from '../ui/notice.js';
 import { Badge } from '../ui/values.js';
 import { type ConfigKey, describedBy, isPattern, type KeySource, keysOf, useConfigMetadata } from './config-keys.js';
+import { descriptionOf, KeyInput, type KeyInputProps, labelOf } from './key-input.js';
+import { withoutEmpty } from '../text/commands.js';
 
 interface ConfigFormProps {
   readonly source: KeySource;
@@ -22,8 +24,6 @@ interface ConfigFormProps {
 
 /** Keys that the server writes. The YAML view has them. */
 const INTERNAL = /^(volatile|image)\./;
-const MARKDOWN_LINK = /\[([^\]]+)\]\([^)]+\)/g;
-const LONG_TEXT = /^(raw\.|cloud-init\.)|scriptlet$|(user|vendor)-data$|network-config$|(_|\.)(cert|certificate|ca)$/;
 
 /** A form for a map of configuration keys, made from the server's own description of them. */
 export function ConfigForm(props: ConfigFormProps): ReactNode {
@@ -53,11 +53,10 @@ function Keys({
   const set = (name: string, text: string): void => {
     if (!top.includes(name)) setTouched([...new Set([...touched, name])]);
     else if (!pinned.includes(name)) setPinned([...pinned, name]);
-    const rest = Object.entries(value).filter(([other]) => other !== name);
-    onChange(Object.fromEntries(text === '' ? rest : [...rest, [name, text]]));
+    onChange(withoutEmpty({ ...value, [name]: text }));
   };
   const rows = (names: readonly string[]): ReactNode[] =>
-    searched(names, query, (name) => `${name} ${describedBy(keys, name)?.shortdesc ?? ''}`).map((name) => (
+    searched(names, query, (name) => [name, describedBy(keys, name)?.x_label, describedBy(keys, name)?.shortdesc].join(' ')).map((name) => (
       <KeyRow
         key={name}
         name={name}
@@ -103,54 +102,27 @@ function Keys({
   );
 }
 
-interface KeyRowProps {
-  readonly name: string;
-  readonly about: ConfigKey | undefined;
-  readonly value: string;
-  readonly inherited: string | undefined;
-  /** Undefined: read-only. */
-  readonly onChange: ((value: string) => void) | undefined;
-}
-
-function KeyRow({ name, about, value, inherited, onChange }: KeyRowProps): ReactNode {
+function KeyRow(props: Omit<KeyInputProps, 'ids'>): ReactNode {
+  const { name, about, value, inherited, onChange } = props;
   const id = useId();
-  const fallback = inherited ?? about?.defaultdesc?.replaceAll('`', '') ?? '';
-  const common = {
-    id,
-    value,
-    'aria-describedby': `${id}-about`,
-    onChange: (event: { target: { value: string } }) => onChange?.(event.target.value),
-  };
-  const text = { ...common, ...VERBATIM, placeholder: fallback, readOnly: onChange === undefined };
-  const isLong = about?.type === 'blob' || LONG_TEXT.test(name) || value.includes('\n');
+  const label = labelOf(name, about);
   return (
     <div className="config-row">
       <div>
         <div className="row">
-          <label htmlFor={id}>{name}</label>
+          {label !== name && <label htmlFor={id}>{label}</label>}
+          <label htmlFor={id} className="key">
+            {name}
+          </label>
           {value === '' && inherited !== undefined && <Badge tone="info">inherited</Badge>}
           {about?.liveupdate === 'no' && <Badge>at next start</Badge>}
         </div>
         <p id={`${id}-about`} className="hint">
-          {about?.shortdesc
-            .replace(MARKDOWN_LINK, '$1')
-            .split('`')
-            .map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part))}
+          {descriptionOf(about)}
         </p>
       </div>
       <div className="config-control">
-        {about?.type === 'bool' ? (
-          <select {...common} disabled={onChange === undefined}>
-            <option value="">{fallback === '' ? 'Not set' : `Not set (${fallback})`}</option>
-            {[...new Set(['true', 'false', value])].filter(Boolean).map((option) => (
-              <option key={option}>{option}</option>
-            ))}
-          </select>
-        ) : isLong ? (
-          <textarea {...text} rows={Math.min(Math.max(value.split('\n').length, 2), 16)} />
-        ) : (
-          <input {...text} />
-        )}
+        <KeyInput {...props} ids={{ id, 'aria-describedby': `${id}-about` }} />
         {onChange && (
           <Button tone="quiet" isSmall icon={X} aria-label={`Unset ${name}`} hidden={value === ''} onClick={() => onChange('')} />
         )}

@@ -1,179 +1,98 @@
-import { Cpu, Pencil, Plus, Trash2 } from 'lucide-react';
-import { type ReactNode, useState } from 'react';
-import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { update } from '../api/requests.js';
-import { assignments, incus, type Word } from '../text/commands.js';
+import { Pencil, Plug, Plus, Trash2 } from 'lucide-react';
+import type { ReactNode } from 'react';
 import { Button } from '../ui/button.js';
-import { ConfirmDialog, FormDialog, openDialog } from '../ui/dialog.js';
-import { Select, TextField } from '../ui/fields.js';
+import { openDialog } from '../ui/dialog.js';
 import { Menu } from '../ui/menu.js';
-import { Empty } from '../ui/notice.js';
 import { Card } from '../ui/page.js';
 import { Table } from '../ui/table.js';
-import { Badge } from '../ui/values.js';
-import { ConfigForm } from './config-form.js';
-import { DEVICE_KINDS, groupOf } from './device-kinds.js';
-import { isSame } from './merge.js';
+import { DeviceDetails, type ShownDevice } from './hardware/device-details.js';
+import { DeviceDialog, RemoveDevice } from './hardware/device-dialog.js';
+import { DEVICE_KINDS, type KindName, kindOf, kindsFor, type Section } from './hardware/device-kinds.js';
+import { type DeviceOwner, devicesOf, own } from './hardware/device-owner.js';
+import { useReachableVolumes } from './hardware/disk-fields.js';
+import { SELECTORS, useResources } from './hardware/host-devices.js';
 
-/** An instance or a profile. */
-export interface DeviceOwner {
-  readonly url: string;
-  readonly devices: DevicesMap;
-  /** With those of its profiles. */
-  readonly expandedDevices?: DevicesMap | undefined;
-  /** Undefined for a profile. */
-  readonly instanceType?: string | undefined;
-  /** The arguments of `incus` before the device's name: `(verb) => ['profile', 'device', verb, name, projectFlag(project)]`. */
-  readonly command: (verb: 'add' | 'set' | 'remove') => readonly Word[];
-}
+const SECTIONS: Readonly<
+  Record<Section, { readonly title: string; readonly none: string; readonly buttons: Partial<Record<KindName, string>> }>
+> = {
+  disks: { title: 'Disks', none: 'No disks.', buttons: { root: 'Add root disk', cd: 'Add CD drive', disk: 'Add disk' } },
+  network: { title: 'NICs and ports', none: 'No NICs and no published ports.', buttons: { proxy: 'Publish port', nic: 'Add NIC' } },
+  other: { title: 'Other devices', none: 'No USB devices, GPUs, PCI devices or TPM.', buttons: { usb: 'Add device' } },
+};
 
-const own = (devices: DevicesMap, name: string): ConfigMap | undefined => (Object.hasOwn(devices, name) ? devices[name] : undefined);
-
+/** The devices of an instance or a profile, in three cards. */
 export function DevicesCard({ owner, isReadOnly }: { readonly owner: DeviceOwner; readonly isReadOnly: boolean }): ReactNode {
-  const rows = Object.entries(owner.expandedDevices ?? owner.devices).map(([name, device]) => ({
-    name,
-    device,
-    isOwn: own(owner.devices, name) !== undefined,
-  }));
-  const add = !isReadOnly && (
-    <Button icon={Plus} isSmall onClick={() => openDialog(<DeviceDialog owner={owner} />)}>
-      Add device
-    </Button>
-  );
-  return (
-    <Card title="Devices" actions={add} isFlush>
-      <Table
-        label="Devices"
-        rows={rows}
-        rowKey={({ name }) => name}
-        empty={
-          <Empty icon={Cpu} title="No devices">
-            Disks, NICs and passthrough devices appear here.
-          </Empty>
-        }
-        columns={[
-          {
-            title: 'Name',
-            sortBy: ({ name }) => name,
-            cell: ({ name, isOwn }) => (
-              <span className="row">
-                <strong>{name}</strong>
-                {!isOwn && <Badge tone="info">from a profile</Badge>}
-              </span>
-            ),
-          },
-          { title: 'Type', sortBy: ({ device }) => device['type'] ?? '', cell: ({ device }) => device['type'] },
-          {
-            title: 'Options',
-            cell: ({ device: { type: _type, ...options } }) => (
-              <span className="chips">
-                {assignments(options).map((option) => (
-                  <code key={option}>{option}</code>
-                ))}
-              </span>
-            ),
-          },
-          !isReadOnly && {
-            title: 'Actions',
-            cell: ({ name, device, isOwn }) => (
-              <Menu
-                label={`Actions for ${name}`}
-                entries={[
-                  {
-                    label: isOwn ? 'Edit' : 'Override',
-                    icon: Pencil,
-                    onAction: () => openDialog(<DeviceDialog owner={owner} name={name} device={device} />),
-                  },
-                  isOwn && {
-                    label: 'Remove',
-                    icon: Trash2,
-                    isDanger: true,
-                    onAction: () => openDialog(<RemoveDevice owner={owner} name={name} />),
-                  },
-                ]}
-              />
-            ),
-          },
-        ]}
-      />
-    </Card>
-  );
-}
-
-/** Writes one device, and refuses if that device is no longer as the user saw it. @param device Undefined removes it. */
-function saveDevice(owner: DeviceOwner, name: string, seen: ConfigMap | undefined, device: ConfigMap | undefined): Promise<void> {
-  return update<{ devices: DevicesMap }>(owner.url, (current) => {
-    if (!isSame(own(current.devices, name), seen))
-      throw new Error(
-        seen === undefined
-          ? `A device "${name}" already exists`
-          : `Somebody else changed the device "${name}". Close this dialog and start again`,
-      );
-    return { ...current, devices: { ...current.devices, [name]: device } };
+  const devices = Object.entries(devicesOf(owner));
+  const pools = new Set(devices.flatMap(([, { pool, source }]) => (pool && source ? pool : [])));
+  const { volumes } = useReachableVolumes(owner, [...pools]);
+  const resources = useResources(
+    owner,
+    devices.some(([, { type = '' }]) => Object.hasOwn(SELECTORS, type)),
+  ).query.data;
+  const rows = devices.map(([name, device]): ShownDevice => {
+    const volume = volumes.find((one) => one.pool === device['pool'] && one.name === device['source']?.split('/')[0]);
+    return { name, device, volume, kind: kindOf(device, volume?.content_type === 'iso') };
   });
-}
-
-function DeviceDialog({
-  owner,
-  ...existing
-}: {
-  readonly owner: DeviceOwner;
-  readonly name?: string;
-  readonly device?: ConfigMap;
-}): ReactNode {
-  const kinds = DEVICE_KINDS.filter(({ onlyFor }) => onlyFor === undefined || (owner.instanceType ?? onlyFor) === onlyFor);
-  const [name, setName] = useState(existing.name ?? '');
-  const [device, setDevice] = useState(existing.device ?? { type: 'disk' });
-  const { type = '', ...options } = device;
-  const kind = kinds.find(({ initial }) => initial['type'] === type);
-  const seen = existing.name === undefined ? undefined : own(owner.devices, existing.name);
-  const unset = Object.fromEntries(Object.keys(seen ?? {}).flatMap((key) => (key in device ? [] : [[key, '']])));
-  const command =
-    seen === undefined
-      ? incus(...owner.command('add'), name || 'NAME', type, assignments(options))
-      : incus(...owner.command('set'), name, assignments({ ...options, ...unset }));
-  const verb = existing.name === undefined ? 'Add' : seen === undefined ? 'Override' : 'Edit';
+  const buttonsOf = (buttons: Partial<Record<KindName, string>>): ReactNode =>
+    (Object.keys(buttons) as KindName[])
+      .filter((kind) => !isReadOnly && kindsFor(owner).includes(kind))
+      .map((kind) => (
+        <Button key={kind} icon={Plus} isSmall onClick={() => openDialog(<DeviceDialog owner={owner} kind={kind} />)}>
+          {buttons[kind]}
+        </Button>
+      ));
   return (
-    <FormDialog
-      title={`${verb} ${existing.name ?? 'a device'}`}
-      isWide
-      submitLabel={verb === 'Edit' ? 'Save' : verb}
-      command={command}
-      onSubmit={() => saveDevice(owner, name.trim(), seen, device)}
-    >
-      {existing.name === undefined && (
-        <div className="field-row">
-          <TextField label="Name" value={name} onChange={setName} required autoFocus />
-          <Select
-            label="Type"
-            value={kind?.group ?? ''}
-            options={kinds.map(({ group, label }) => ({ value: group, label }))}
-            onChange={(group) => setDevice(kinds.find((other) => other.group === group)?.initial ?? device)}
+    <div className="stack devices">
+      {Object.entries(SECTIONS).map(([section, { title, none, buttons }]) => (
+        <Card key={section} title={title} actions={buttonsOf(buttons)} isFlush>
+          <Table
+            label={title}
+            rows={rows
+              .filter(({ kind }) => (kind ? DEVICE_KINDS[kind].section : 'other') === section)
+              .toSorted((a, b) => Number(b.kind === 'root') - Number(a.kind === 'root'))}
+            rowKey={({ name }) => name}
+            empty={<p className="card-body muted">{none}</p>}
+            columns={[
+              { title: 'Device', cell: (shown) => <NameCell shown={shown} isOwn={own(owner.devices, shown.name) !== undefined} /> },
+              { title: 'Details', cell: (shown) => <DeviceDetails shown={shown} resources={resources} /> },
+              !isReadOnly && { title: 'Actions', cell: (shown) => <RowMenu owner={owner} shown={shown} /> },
+            ]}
           />
-        </div>
-      )}
-      <ConfigForm
-        key={type}
-        source={{ entity: 'devices', group: groupOf(device), instanceType: owner.instanceType }}
-        featured={kind?.featured}
-        value={options}
-        onChange={(changed) => setDevice({ ...changed, type })}
-      />
-    </FormDialog>
+        </Card>
+      ))}
+    </div>
   );
 }
 
-function RemoveDevice({ owner, name }: { readonly owner: DeviceOwner; readonly name: string }): ReactNode {
-  const seen = own(owner.devices, name);
+function NameCell({ shown: { name, device, kind }, isOwn }: { readonly shown: ShownDevice; readonly isOwn: boolean }): ReactNode {
+  const { icon: Icon, label } = kind ? DEVICE_KINDS[kind] : { icon: Plug, label: device['type'] };
   return (
-    <ConfirmDialog
-      title={`Remove ${name}`}
-      submitLabel="Remove"
-      loses={[`the ${seen?.['type'] ?? ''} device ${name} and its options`]}
-      command={incus(...owner.command('remove'), name)}
-      onSubmit={() => saveDevice(owner, name, seen, undefined)}
-    >
-      {seen?.['source'] !== undefined && <p className="muted">The data in {seen['source']} stays.</p>}
-    </ConfirmDialog>
+    <div className="device-name">
+      <Icon aria-hidden />
+      <div>
+        <strong>{name}</strong>
+        <div className="hint">
+          {label}
+          {!isOwn && ', from a profile'}
+        </div>
+      </div>
+    </div>
+  );
+}
+
+function RowMenu({ owner, shown: { name, device, kind } }: { readonly owner: DeviceOwner; readonly shown: ShownDevice }): ReactNode {
+  return (
+    <Menu
+      label={`Actions for ${name}`}
+      entries={[
+        { label: 'Edit', icon: Pencil, onAction: () => openDialog(<DeviceDialog owner={owner} kind={kind} existing={{ name, device }} />) },
+        own(owner.devices, name) && {
+          label: 'Remove',
+          icon: Trash2,
+          isDanger: true,
+          onAction: () => openDialog(<RemoveDevice owner={owner} name={name} />),
+        },
+      ]}
+    />
   );
 }

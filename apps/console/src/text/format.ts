@@ -63,3 +63,11 @@ export const messageOf = (error: unknown): string => (error instanceof Error ? e
 
 /** Sorts `web2` before `web10`. */
 export const compareNames: (a: string, b: string) => number = new Intl.Collator('en', { numeric: true }).compare;
+
+/** The volume that an uploaded ISO becomes. */
+export const isoNameOf = (fileName: string): string =>
+  fileName
+    .replace(/\.iso$/i, '')
+    .replace(/[^\w.-]+/g, '-')
+    .slice(0, 60)
+    .replace(/^[.-]+|[.-]+$/g, '') || 'installer';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { BITS, BYTES, quantityOf, textOf } from './quantities.js';
+import { BITS, BYTES, EXPIRY, quantityOf, textOf } from './quantities.js';
 
 test.each([
   ['20', 'GiB', '20GiB'],
@@ -21,3 +21,6 @@ test('a bare number of the API is shown in the unit that the server reads', () =
   expect(quantityOf('20', BYTES)).toEqual({ amount: '20', unit: 'B' });
   expect(quantityOf('20', BITS)).toEqual({ amount: '20', unit: 'bit' });
 });
+
+test('minutes and months differ by their case, and an expiry of several parts stays as it is', () =>
+  expect(['30M', '30m', '1d 3H'].map((amount) => textOf({ amount, unit: 'd' }, EXPIRY))).toEqual(['30M', '30m', '1d 3H']));

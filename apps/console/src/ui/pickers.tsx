@@ -32,7 +32,9 @@ export function QuantityInput({ label, value, onChange, scale = BYTES, placehold
         onChange={({ target }) => change({ ...shown, unit: target.value })}
       >
         {[...new Set([...scale.units, stored.unit, shown.unit])].map((unit) => (
-          <option key={unit}>{unit}</option>
+          <option key={unit} value={unit}>
+            {scale.names?.[unit] ?? unit}
+          </option>
         ))}
       </select>
     </div>

@@ -1,6 +1,6 @@
 import type { ReactNode } from 'react';
 import { type PlanAnswer, type PlanRequest, usePlans } from '../api/plans.js';
-import { sentenceOf } from '../text/format.js';
+import { countOf, sentenceOf } from '../text/format.js';
 import { TypedDialog, type TypedDialogProps } from './dialog.js';
 import { Notice } from './notice.js';
 
@@ -10,7 +10,9 @@ interface PlanDialogProps extends Omit<TypedDialogProps, 'children' | 'isIncompl
   readonly children?: ReactNode;
 }
 
-/** Asks before a deletion, move or restore, and shows the server's plan. It cannot be submitted if the server would refuse every object. */
+const SHOWN_MAX = 1000;
+
+/** Asks before a destructive or bulk action, and shows the server's plan. It cannot be submitted if the server would refuse every object. */
 export function PlanDialog({ plans, typed, children, ...form }: PlanDialogProps): ReactNode {
   const answers = usePlans(plans);
   const isRefused = answers?.every(({ kind }) => kind === 'refused') === true;
@@ -41,12 +43,13 @@ function Plan({ answers, isDanger }: { readonly answers: readonly PlanAnswer[]; 
         <div className={isDanger ? 'losses' : 'losses harmless'} role="group" aria-label="Plan">
           <p>The server will:</p>
           <ul>
-            {effects.map(({ effect, kind, name, detail }, index) => (
+            {effects.slice(0, SHOWN_MAX).map(({ effect, kind, name, detail }, index) => (
               <li key={index}>
                 {sentenceOf(effect)} {kind} <strong>{name}</strong>
                 {detail !== '' && ` (${detail})`}
               </li>
             ))}
+            {effects.length > SHOWN_MAX && <li>And {countOf(effects.length - SHOWN_MAX, 'more step')}</li>}
           </ul>
         </div>
       )}

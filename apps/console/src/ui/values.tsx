@@ -10,7 +10,7 @@ export const Badge = ({ tone = 'neutral', children }: { readonly tone?: Tone; re
 const STATUS_TONES: readonly (readonly [RegExp, Tone])[] = [
   [/^(running|ready|online|created|success|resolved|healthy)$/i, 'good'],
   [/^(error|errored|failure|offline|unavailable|blocked|unhealthy)$/i, 'bad'],
-  [/^(frozen|freezing)$/i, 'info'],
+  [/^(frozen|freezing|hibernated)$/i, 'info'],
   [/^(pending|evacuated|new|.*ing)$/i, 'warning'],
 ];
 

@@ -11,12 +11,14 @@ const NAMED_MAX = 10;
 
 /**
  * Does the work for every instance, also after one has failed.
+ * @param turnMs `Infinity` for work that loads the servers, such as moves.
  * @throws Error with the server's message for each instance that failed
  */
 export async function forEachInstance<T extends InstanceName>(
   instances: readonly T[],
   work: (instance: T) => Promise<unknown>,
   onProgress?: Progress,
+  turnMs = TURN_MS,
 ): Promise<void> {
   const waiting = instances.values();
   const failures: string[] = [];
@@ -28,7 +30,7 @@ export async function forEachInstance<T extends InstanceName>(
         .catch((error: unknown) => failures.push(`${instance.name}: ${messageOf(error)}`))
         .then(() => onProgress?.(`${++done} of ${instances.length}`));
       begun.push(ended);
-      await Promise.race([ended, new Promise((resolve) => setTimeout(resolve, TURN_MS))]);
+      await (turnMs === Infinity ? ended : Promise.race([ended, new Promise((resolve) => setTimeout(resolve, turnMs))]));
     }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, worker));

@@ -1,19 +1,23 @@
 import type { ReactNode } from 'react';
 import { useSession } from '../../api/session.js';
 import { countOf } from '../../text/format.js';
-import { ConfirmDialog } from '../../ui/dialog.js';
+import { closeDialog } from '../../ui/dialog.js';
+import { Link } from '../../ui/link.js';
 import { PlanDialog } from '../../ui/plan-dialog.js';
 import { commandsFor, forEachInstance, namesOf } from './bulk.js';
-import { deleteInstance, type InstanceHead, planOf, POWER, power, type PowerAction } from './power.js';
+import { deleteInstance, type InstanceHead, instancePage, planOf, POWER, power, type PowerAction, powerPlanOf } from './power.js';
 
 const titleOf = (verb: string, instances: readonly InstanceHead[], project: string): string =>
   `${verb} ${instances.length === 1 ? namesOf(instances, project) : countOf(instances.length, 'instance')}`;
 
-/** A forced stop loses unsaved data, and every stop deletes an ephemeral instance. */
-export const needsConfirmation = (action: PowerAction, instances: readonly InstanceHead[]): boolean =>
-  action === POWER.kill || (action === POWER.stop && instances.some(({ ephemeral }) => ephemeral));
+/** Every stop deletes an ephemeral instance. */
+const deletes = ({ body }: PowerAction, instances: readonly InstanceHead[]): boolean =>
+  body.action === 'stop' && instances.some(({ ephemeral }) => ephemeral);
 
-export function ConfirmStop({
+export const needsConfirmation = (action: PowerAction, instances: readonly InstanceHead[]): boolean =>
+  instances.length > 1 || action.isConfirmed === true || deletes(action, instances);
+
+export function ConfirmPower({
   action,
   instances,
 }: {
@@ -21,18 +25,26 @@ export function ConfirmStop({
   readonly instances: readonly InstanceHead[];
 }): ReactNode {
   const { project } = useSession();
-  const ephemeral = instances.filter((instance) => instance.ephemeral);
+  const [first] = instances;
   return (
-    <ConfirmDialog
+    <PlanDialog
       title={titleOf(action.label, instances, project)}
       submitLabel={action.label}
-      loses={[
-        action === POWER.kill && `data that ${namesOf(instances, project)} has not yet written to disk, as in a power cut`,
-        ephemeral.length > 0 && `${namesOf(ephemeral, project)} with all files: an ephemeral instance is deleted when it stops`,
-      ]}
+      isDanger={action === POWER.kill || action === POWER.boot || deletes(action, instances)}
+      plans={instances.map((instance) => powerPlanOf(instance, action))}
       command={commandsFor(action.words, instances)}
       onSubmit={(onProgress) => forEachInstance(instances, (instance) => power(instance, action), onProgress)}
-    />
+    >
+      {action === POWER.hibernate && first && (
+        <p className="muted">
+          The next start resumes the VM. It must have been started with hibernation turned on, under{' '}
+          <Link to={instancePage(first, 'devices')} onClick={closeDialog}>
+            Hardware
+          </Link>
+          .
+        </p>
+      )}
+    </PlanDialog>
   );
 }
 

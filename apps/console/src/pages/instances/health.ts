@@ -1,4 +1,5 @@
 import type { InstanceHealth } from '@incus/api/instances/instance-state.js';
+import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 
 export const HEALTH_NAMES: Readonly<Record<InstanceHealth['status'], string>> = {
   starting: 'Starting',
@@ -7,5 +8,11 @@ export const HEALTH_NAMES: Readonly<Record<InstanceHealth['status'], string>> = 
 };
 
 /** Health says more than `Running`, and less than `Frozen` or `Error`. */
-export const statusWithHealth = (status: string, health: InstanceHealth['status'] | undefined): string =>
-  health !== undefined && (status === 'Running' || status === 'Ready') ? HEALTH_NAMES[health] : status;
+export function shownStatus({
+  status,
+  health,
+  stateful,
+}: Pick<InstanceSummary, 'status' | 'health'> & { readonly stateful?: boolean }): string {
+  if (status === 'Stopped' && stateful === true) return 'Hibernated';
+  return health !== undefined && (status === 'Running' || status === 'Ready') ? HEALTH_NAMES[health] : status;
+}

@@ -1,4 +1,4 @@
-import { Pause, Play, Power, RotateCw, Square, type LucideIcon } from 'lucide-react';
+import { Moon, Pause, Play, Power, RefreshCcwDot, RotateCw, Square, type LucideIcon } from 'lucide-react';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Server } from '@incus/api/server/server.js';
@@ -12,7 +12,10 @@ import { request } from '../../api/requests.js';
 /** What the actions need to know of an instance. */
 export interface InstanceHead extends InstanceName {
   readonly status: string;
+  readonly type: string;
   readonly ephemeral: boolean;
+  /** It has a saved state. */
+  readonly stateful?: boolean;
 }
 
 /** @param rest Such as `/state`, already escaped. */
@@ -37,6 +40,8 @@ export interface PowerAction {
   readonly body: Partial<InstanceStatePut>;
   /** The arguments of `incus` before the names. */
   readonly words: readonly string[];
+  /** It shows its plan first, also for one instance. */
+  readonly isConfirmed?: boolean;
 }
 
 /** Seconds until a guest that ignores the request is reported. Force stop ends the wait earlier. */
@@ -48,17 +53,47 @@ export const POWER = {
   restart: { label: 'Restart', icon: RotateCw, appliesTo: isRunning, body: { action: 'restart', ...CLEANLY }, words: ['restart'] },
   stop: { label: 'Stop', icon: Square, appliesTo: isRunning, body: { action: 'stop', ...CLEANLY }, words: ['stop'] },
   pause: { label: 'Pause', icon: Pause, appliesTo: isRunning, body: { action: 'freeze' }, words: ['pause'] },
+  hibernate: {
+    label: 'Hibernate',
+    icon: Moon,
+    appliesTo: (instance) => isRunning(instance) && instance.type === 'virtual-machine' && !instance.ephemeral,
+    body: { action: 'stop', stateful: true },
+    words: ['stop', '--stateful'],
+    isConfirmed: true,
+  },
+  boot: {
+    label: 'Start afresh',
+    icon: RefreshCcwDot,
+    appliesTo: ({ status, stateful }) => status === 'Stopped' && stateful === true,
+    body: { action: 'start', stateful: false },
+    words: ['start', '--stateless'],
+    isConfirmed: true,
+  },
   kill: {
     label: 'Force stop',
     icon: Power,
     appliesTo: ({ status }) => status !== 'Stopped',
     body: { action: 'stop', force: true },
     words: ['stop', '--force'],
+    isConfirmed: true,
   },
 } satisfies Record<string, PowerAction>;
 
-export const power = (instance: InstanceName, { body }: PowerAction): Promise<unknown> =>
-  request('PUT', instanceUrl(instance, '/state'), body);
+/** A start resumes a saved state, as that of the client does. */
+const bodyOf = ({ stateful }: Pick<InstanceHead, 'stateful'>, action: PowerAction): PowerAction['body'] =>
+  action === POWER.start ? { ...action.body, stateful: stateful === true } : action.body;
+
+export const powerPlanOf = (instance: InstanceHead, action: PowerAction): PlanRequest => ({
+  name: instance.name,
+  url: instanceUrl(instance, '/state/x-plan'),
+  body: bodyOf(instance, action),
+});
+
+export async function power(instance: InstanceName, action: PowerAction): Promise<void> {
+  // What the page shows may be older than the saved state.
+  const current = action === POWER.start ? (await client.get<Instance>(instanceUrl(instance))).value : {};
+  await request('PUT', instanceUrl(instance, '/state'), bodyOf(current, action));
+}
 
 const PROTECTION = 'security.protection.delete';
 

@@ -11,7 +11,7 @@ import { flag, incus } from '../../text/commands.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { Select, TextField } from '../../ui/fields.js';
 import { Notice } from '../../ui/notice.js';
-import { sizeOf } from '../instances/create/draft.js';
+import { sizeOf } from '../../text/quantities.js';
 import { MemberFields, useServers } from '../objects/member-fields.js';
 import { creationOf, type MemberValues } from '../objects/member-values.js';
 

@@ -5,7 +5,8 @@ import { useSession } from '../../api/session.js';
 import { assignments, flag, incus, withoutEmpty } from '../../text/commands.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { FileField, Select, TextField } from '../../ui/fields.js';
-import { isoNameOf, sizeOf } from '../instances/create/draft.js';
+import { isoNameOf } from '../../text/format.js';
+import { sizeOf } from '../../text/quantities.js';
 import { MemberSelect } from '../objects/member-fields.js';
 import { isShared, placeFlags, type Pool, volumeCommand, type VolumeName, volumePage, volumesUrl } from './storage.js';
 

@@ -1,18 +1,10 @@
 import { expect, test } from '@jest/globals';
-import { checkDraft, commandsOf, type Draft, EMPTY_DRAFT, overriddenBy, requestOf, sizeOf } from './draft.js';
+import { checkDraft, commandsOf, type Draft, EMPTY_DRAFT, overriddenBy, requestOf } from './draft.js';
 
 const INHERITED = { disk: { type: 'disk', path: '/', pool: 'fast' }, lan: { type: 'nic', name: 'eth7', network: 'br0' } };
 
-test.each([
-  ['2', '2GiB'],
-  ['0,5', '512MiB'],
-  ['512 MiB', '512MiB'],
-  ['50%', '50%'],
-  ['', ''],
-])('the size %j is sent as %j', (typed, sent) => expect(sizeOf(typed)).toBe(sent));
-
 test("a size and a network override the profile's devices instead of adding new ones", () => {
-  expect(requestOf({ ...EMPTY_DRAFT, diskSize: '20', network: 'br1' }, INHERITED).devices).toEqual({
+  expect(requestOf({ ...EMPTY_DRAFT, diskSize: '20GiB', network: 'br1' }, INHERITED).devices).toEqual({
     disk: { type: 'disk', path: '/', pool: 'fast', size: '20GiB' },
     lan: { type: 'nic', name: 'eth7', network: 'br1' },
   });
@@ -39,4 +31,17 @@ test('the commands for an ISO upload it to the member of the VM', () => {
     "incus storage volume import fast 'Win 11.iso' Win-11 --type=iso --project=lab --target=m2",
     `incus launch --empty win --vm --project=lab --target=m2 <<'EOF'\ndevices:\n  "installer": {"type":"disk","pool":"fast","source":"Win-11","boot.priority":"10"}\nEOF`,
   ]);
+});
+
+test('Windows gets a TPM, and its discs on a bus that its setup can read', () => {
+  const draft: Draft = { ...EMPTY_DRAFT, origin: 'iso', isWindows: true, file: { name: 'w.iso' }, driversFile: { name: 'virtio-win.iso' } };
+  expect(requestOf({ ...draft, network: 'bridged:vmbr0' }, INHERITED)).toMatchObject({
+    config: { 'image.os': 'Windows' },
+    devices: {
+      installer: { source: 'w', 'io.bus': 'usb', 'boot.priority': '10' },
+      drivers: { source: 'virtio-win', 'io.bus': 'usb' },
+      vtpm: { type: 'tpm' },
+      lan: { name: 'eth7', nictype: 'bridged', parent: 'vmbr0' },
+    },
+  });
 });

@@ -2,6 +2,9 @@ import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { InstanceSource, InstancesPost } from '@incus/api/instances/instance.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { assignments, flag, incus, projectFlag, withInput, withoutEmpty } from '../../../text/commands.js';
+import { isoNameOf } from '../../../text/format.js';
+import { choiceOf, connected } from '../../../editor/hardware/network-choice.js';
+import { FIRMWARE, type Firmware } from '../firmware.js';
 
 /** An image on this server or in the catalog. */
 export interface ImageChoice {
@@ -17,6 +20,12 @@ export interface ImageChoice {
   readonly hasCloudInit: boolean;
 }
 
+export interface Iso {
+  readonly pool: string;
+  readonly name: string;
+  readonly location: string;
+}
+
 /** The state of the form. Empty fields leave the choice to the profiles or the server. */
 export interface Draft {
   readonly name: string;
@@ -25,11 +34,18 @@ export interface Draft {
   /** An ISO or a disk to upload. */
   readonly file: Pick<File, 'name'> | undefined;
   /** An ISO volume that is already in a pool. */
-  readonly iso: { readonly pool: string; readonly name: string; readonly location: string } | undefined;
+  readonly iso: Iso | undefined;
+  /** Of a VM from an ISO or a disk: it gets a TPM, and the hardware that Windows expects. */
+  readonly isWindows: boolean;
+  /** The VirtIO drivers for the setup of Windows: a volume, or a file to upload. */
+  readonly drivers: Iso | undefined;
+  readonly driversFile: Pick<File, 'name'> | undefined;
+  readonly firmware: Firmware | undefined;
   readonly cpus: string;
   readonly memory: string;
   readonly diskSize: string;
   readonly pool: string;
+  /** As in `network-choice.ts`. */
   readonly network: string;
   readonly profiles: readonly string[];
   readonly sshKey: string;
@@ -45,6 +61,10 @@ export const EMPTY_DRAFT: Draft = {
   image: undefined,
   file: undefined,
   iso: undefined,
+  isWindows: false,
+  drivers: undefined,
+  driversFile: undefined,
+  firmware: undefined,
   cpus: '',
   memory: '',
   diskSize: '',
@@ -57,12 +77,15 @@ export const EMPTY_DRAFT: Draft = {
   start: true,
 };
 
-/** A bare number is GiB, as the form says. The API would read it as bytes. */
-export function sizeOf(text: string): string {
-  const size = text.replaceAll(' ', '');
-  if (!/^\d+([.,]\d+)?$/.test(size)) return size;
-  return /^\d+$/.test(size) ? `${size}GiB` : `${Math.round(Number(size.replace(',', '.')) * 1024)}MiB`;
-}
+/** The least that Windows 11 accepts. */
+export const WINDOWS_SIZES = { cpus: '2', memory: '4GiB', diskSize: '64GiB' } as const;
+
+/** The member that has its ISOs, if they are on one. */
+export const memberOfIsos = ({ origin, iso, drivers }: Draft): string => (origin === 'iso' && (iso?.location || drivers?.location)) || '';
+
+/** The ISOs that have yet to be uploaded. */
+export const isoFilesOf = ({ origin, file, driversFile }: Draft): Pick<File, 'name'>[] =>
+  origin === 'iso' ? [file, driversFile].filter((one) => one !== undefined) : [];
 
 export const rootOf = (devices: DevicesMap): [string, ConfigMap] | undefined =>
   Object.entries(devices).find(([, device]) => isRootDisk(device));
@@ -70,39 +93,46 @@ export const rootOf = (devices: DevicesMap): [string, ConfigMap] | undefined =>
 export const nicOf = (devices: DevicesMap): [string, ConfigMap] | undefined =>
   Object.entries(devices).find(([, { type }]) => type === 'nic');
 
-/** The volume that an uploaded ISO becomes. */
-export const isoNameOf = (fileName: string): string =>
-  fileName
-    .replace(/\.iso$/i, '')
-    .replace(/[^\w.-]+/g, '-')
-    .slice(0, 60)
-    .replace(/^[.-]+|[.-]+$/g, '') || 'installer';
-
 /** @param inherited The devices of the chosen profiles. */
 export const poolOf = (draft: Draft, inherited: DevicesMap): string => draft.pool || (rootOf(inherited)?.[1]['pool'] ?? '');
 
 function devicesOf(draft: Draft, inherited: DevicesMap): DevicesMap {
   const [rootName, root] = rootOf(inherited) ?? ['root', { type: 'disk', path: '/' }];
-  const ownRoot = withoutEmpty({ pool: draft.pool, size: sizeOf(draft.diskSize) });
+  const ownRoot = withoutEmpty({ pool: draft.pool, size: draft.diskSize });
   const [nicName, nic] = nicOf(inherited) ?? ['eth0', { name: 'eth0' } as ConfigMap];
-  const iso = draft.file ? { pool: poolOf(draft, inherited), name: isoNameOf(draft.file.name) } : draft.iso;
+  const discOf = (file: Draft['file'], volume: Iso | undefined): ConfigMap | undefined => {
+    const iso = file ? { pool: poolOf(draft, inherited), name: isoNameOf(file.name) } : volume;
+    // The setup of Windows has no driver for the usual bus.
+    return draft.origin === 'iso' && iso
+      ? { type: 'disk', pool: iso.pool, source: iso.name, ...(draft.isWindows && { 'io.bus': 'usb' }) }
+      : undefined;
+  };
+  const [installer, drivers] = [discOf(draft.file, draft.iso), discOf(draft.driversFile, draft.drivers)];
+  const hasTpm = Object.values(inherited).some(({ type }) => type === 'tpm');
   return {
     ...(Object.keys(ownRoot).length > 0 && { [rootName]: { ...root, ...ownRoot } }),
     ...(draft.network !== '' &&
-      draft.network !== nic['network'] && { [nicName]: withoutEmpty({ type: 'nic', name: nic['name'], network: draft.network }) }),
-    ...(draft.origin === 'iso' && iso && { installer: { type: 'disk', pool: iso.pool, source: iso.name, 'boot.priority': '10' } }),
+      draft.network !== choiceOf(nic) && { [nicName]: connected(withoutEmpty({ type: 'nic', name: nic['name'] }), draft.network) }),
+    ...(installer && { installer: { ...installer, 'boot.priority': '10' } }),
+    ...(drivers && { drivers }),
+    ...(draft.isWindows && { agent: { type: 'disk', source: 'agent:config' }, ...(!hasTpm && { vtpm: { type: 'tpm' } }) }),
   };
 }
 
-function configOf({ origin, cpus, memory, sshKey, userData }: Draft): ConfigMap {
+function configOf({ origin, cpus, memory, sshKey, userData, isWindows, firmware }: Draft): ConfigMap {
   const keys = sshKey
     .split('\n')
     .map((line) => line.trim())
     .filter(Boolean);
-  const limits = { 'limits.cpu': cpus.trim(), 'limits.memory': sizeOf(memory) };
-  if (origin === 'iso') return withoutEmpty(limits);
+  const hardware = {
+    'limits.cpu': cpus.trim(),
+    'limits.memory': memory,
+    ...(isWindows && { 'image.os': 'Windows' }),
+    ...(firmware && FIRMWARE[firmware].keys),
+  };
+  if (origin === 'iso') return withoutEmpty(hardware);
   return withoutEmpty({
-    ...limits,
+    ...hardware,
     'cloud-init.user-data': userData.trim() && userData,
     // Vendor data, so that the user's own document stays as it was typed. JSON is YAML.
     'cloud-init.vendor-data': keys.length > 0 ? `#cloud-config\nssh_authorized_keys: ${JSON.stringify(keys)}\n` : '',
@@ -145,10 +175,12 @@ export function commandsOf(draft: Draft, inherited: DevicesMap, project: string,
   const { origin, file, profiles } = draft;
   const uploaded = file && isoNameOf(file.name);
   const common = [projectFlag(project), flag('target', target)];
-  const upload =
-    origin === 'iso'
-      ? file && incus('storage', 'volume', 'import', poolOf(draft, inherited), file.name, uploaded, '--type=iso', common)
-      : file && incus('image', 'import', file.name, flag('alias', uploaded), projectFlag(project));
+  const uploads = [
+    ...isoFilesOf(draft).map((iso) =>
+      incus('storage', 'volume', 'import', poolOf(draft, inherited), iso.name, isoNameOf(iso.name), '--type=iso', common),
+    ),
+    ...(origin === 'disk' && file ? [incus('image', 'import', file.name, flag('alias', uploaded), projectFlag(project))] : []),
+  ];
   const create = incus(
     draft.start ? 'launch' : 'create',
     origin === 'iso' ? '--empty' : (draft.image?.reference ?? uploaded ?? 'IMAGE'),
@@ -159,5 +191,5 @@ export function commandsOf(draft: Draft, inherited: DevicesMap, project: string,
     common,
   );
   const lines = Object.entries(devices).map(([device, options]) => `  ${JSON.stringify(device)}: ${JSON.stringify(options)}`);
-  return [...(upload ? [upload] : []), lines.length === 0 ? create : withInput(create, ['devices:', ...lines].join('\n'))];
+  return [...uploads, lines.length === 0 ? create : withInput(create, ['devices:', ...lines].join('\n'))];
 }

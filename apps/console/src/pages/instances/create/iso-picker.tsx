@@ -1,58 +1,41 @@
-import { useQueries } from '@tanstack/react-query';
 import type { ReactNode } from 'react';
-import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
-import { path } from '@incus/client/calls.js';
-import { client } from '../../../api/client.js';
-import { useProjectUrl } from '../../../api/session.js';
+import { useCustomVolumes } from '../../../api/volumes.js';
 import { FileField, Select } from '../../../ui/fields.js';
 import { Problem } from '../../../ui/notice.js';
-import type { Draft } from './draft.js';
+import type { Iso } from './draft.js';
 
 interface IsoPickerProps {
+  readonly label: string;
+  readonly hint: string;
+  readonly isRequired: boolean;
   readonly pools: readonly string[];
-  readonly draft: Draft;
-  readonly onChange: (change: Partial<Draft>) => void;
+  readonly value: Iso | undefined;
+  /** At most one of the two is defined. */
+  readonly onChange: (iso: Iso | undefined, file?: File) => void;
 }
 
-type Iso = NonNullable<Draft['iso']>;
 const labelOf = ({ name, pool, location }: Iso): string => `${name} in ${pool}${location && ` on ${location}`}`;
 
-export function IsoPicker({ pools, draft, onChange }: IsoPickerProps): ReactNode {
-  const inProject = useProjectUrl();
-  const lists = useQueries({
-    queries: pools
-      .map((pool) => inProject(path`/1.0/storage-pools/${pool}/volumes/custom`, { recursion: 1 }))
-      .map((url) => ({ queryKey: ['api', url], queryFn: () => client.get<StorageVolume[]>(url), meta: { refresh: 'events' } })),
-  });
-  const isos = pools.flatMap((pool, index) =>
-    (lists[index]?.data?.value ?? [])
-      .filter(({ content_type }) => content_type === 'iso')
-      .map(({ name, location }) => ({ pool, name, location: location === 'none' ? '' : location })),
-  );
+export function IsoPicker({ label, hint, isRequired, pools, value, onChange }: IsoPickerProps): ReactNode {
+  const { volumes, error } = useCustomVolumes(pools);
+  const isos = volumes.filter(({ content_type }) => content_type === 'iso').map(({ pool, name, location }) => ({ pool, name, location }));
   const chosen = isos.find(
-    ({ pool, name, location }) =>
-      pool === draft.iso?.pool && name === draft.iso.name && (location === '' || location === draft.iso.location),
+    ({ pool, name, location }) => pool === value?.pool && name === value.name && (location === '' || location === value.location),
   );
   return (
     <>
       {isos.length > 0 && (
         <Select
-          label="ISO"
+          label={label}
           value={chosen ? labelOf(chosen) : ''}
           options={[{ value: '', label: 'Upload a new one' }, ...isos.map(labelOf)]}
-          onChange={(label) => onChange({ iso: isos.find((iso) => labelOf(iso) === label), file: undefined })}
+          onChange={(text) => onChange(isos.find((iso) => labelOf(iso) === text))}
         />
       )}
-      {draft.iso === undefined && (
-        <FileField
-          label="ISO file"
-          accept=".iso"
-          required
-          hint="It stays in the storage pool as a volume. The VM boots from it, and you install on its screen."
-          onChange={(file) => onChange({ file })}
-        />
+      {value === undefined && (
+        <FileField label={`${label} file`} accept=".iso" required={isRequired} hint={hint} onChange={(file) => onChange(undefined, file)} />
       )}
-      <Problem error={lists.find(({ error }) => error)?.error} />
+      <Problem error={error} />
     </>
   );
 }

@@ -14,7 +14,7 @@ import { Empty, Loaded, Loading, Problem } from '../../../ui/notice.js';
 import { Card, Page, Tabs } from '../../../ui/page.js';
 import { Badge, Status } from '../../../ui/values.js';
 import { hasReplication } from '../../replication/replication.js';
-import { ConfirmDelete, ConfirmStop, needsConfirmation } from '../confirmations.js';
+import { ConfirmDelete, ConfirmPower, needsConfirmation } from '../confirmations.js';
 import { instancePage, instanceUrl, isRunning, POWER, power, type PowerAction } from '../power.js';
 import { FilesTab } from './files-tab.js';
 import { LogsTab } from './logs-tab.js';
@@ -22,9 +22,10 @@ import { OverviewTab } from './overview-tab.js';
 import { SnapshotsTab } from './snapshots-tab.js';
 import type { TabProps } from './tab.js';
 import { CopyInstance, MoveInstance, PublishInstance } from './transfer-dialogs.js';
+import { shownStatus } from '../health.js';
 
-const ConfigurationTab = lazy(async () => ({ default: (await import('./configuration-tabs.js')).ConfigurationTab }));
-const DevicesTab = lazy(async () => ({ default: (await import('./configuration-tabs.js')).DevicesTab }));
+const ConfigurationTab = lazy(async () => ({ default: (await import('./configuration-tab.js')).ConfigurationTab }));
+const HardwareTab = lazy(async () => ({ default: (await import('./hardware-tab.js')).HardwareTab }));
 const BackupsTab = lazy(async () => ({ default: (await import('./backups-tab.js')).BackupsTab }));
 const ReplicationTab = lazy(async () => ({ default: (await import('../../replication/instance-replication.js')).ReplicationTab }));
 const TerminalTab = lazy(async () => ({ default: (await import('./terminal-tab.js')).TerminalTab }));
@@ -36,8 +37,8 @@ const tabsOf = ({ type }: Instance, may: May, canReplicate: boolean) => [
   { id: '', title: 'Overview', Content: OverviewTab },
   { id: 'terminal', title: 'Terminal', isHidden: !may('instance', 'can_exec') && !may('instance', 'can_access_console') },
   { id: 'screen', title: 'Screen', Content: ScreenTab, isHidden: type !== 'virtual-machine' || !may('instance', 'can_access_console') },
+  { id: 'devices', title: 'Hardware', Content: HardwareTab },
   { id: 'configuration', title: 'Configuration', Content: ConfigurationTab },
-  { id: 'devices', title: 'Devices', Content: DevicesTab },
   { id: 'snapshots', title: 'Snapshots', Content: SnapshotsTab },
   { id: 'backups', title: 'Backups', Content: BackupsTab },
   { id: 'replication', title: 'Replication', Content: ReplicationTab, isHidden: !canReplicate },
@@ -67,7 +68,7 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
   const [pending, setPending] = useState<PowerAction>();
   const action = useAction((kind: PowerAction) => power(instance, kind));
   const run = (kind: PowerAction): void => {
-    if (needsConfirmation(kind, [instance])) return openDialog(<ConfirmStop action={kind} instances={[instance]} />);
+    if (needsConfirmation(kind, [instance])) return openDialog(<ConfirmPower action={kind} instances={[instance]} />);
     setPending(kind);
     action.run(kind);
   };
@@ -93,14 +94,14 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
           </ButtonLink>
         </span>
       )}
-      <MoreActions instance={instance} may={may} power={offered(POWER.pause, POWER.kill)} onPower={run} />
+      <MoreActions instance={instance} may={may} power={offered(POWER.pause, POWER.hibernate, POWER.boot, POWER.kill)} onPower={run} />
     </>
   );
   const badges = (
     <>
       <Badge>{typeName(instance.type)}</Badge>
       {instance.ephemeral && <Badge tone="warning">Ephemeral</Badge>}
-      <Status status={instance.status} />
+      <Status status={shownStatus(instance)} />
     </>
   );
   return (

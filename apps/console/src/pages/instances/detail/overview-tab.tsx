@@ -1,23 +1,25 @@
 import { Network } from 'lucide-react';
 import type { ReactNode } from 'react';
 import { isRootDisk } from '@incus/api/devices/devices.js';
-import type { InstanceHealth, InstanceState } from '@incus/api/instances/instance-state.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { appendQuery, path } from '@incus/client/calls.js';
 import { useApi } from '../../../api/queries.js';
 import { useSession } from '../../../api/session.js';
 import { UsageCharts } from '../../../charts/usage-charts.js';
 import { formatBytes } from '../../../text/format.js';
+import { spaced } from '../../../text/quantities.js';
 import { CopyButton } from '../../../ui/button.js';
 import { Link } from '../../../ui/link.js';
 import { Empty, Notice, Problem } from '../../../ui/notice.js';
 import { Card } from '../../../ui/page.js';
 import { Table } from '../../../ui/table.js';
-import { Facts, None, Status, Time } from '../../../ui/values.js';
-import { HEALTH_NAMES } from '../health.js';
+import { Facts, None, Time } from '../../../ui/values.js';
 import { instanceUrl, isRunning } from '../power.js';
-import type { TabProps } from './tab.js';
+import { HealthCard } from './health-card.js';
+import { NotesCard } from './notes-card.js';
+import { limitsOf, type TabProps } from './tab.js';
 
-export function OverviewTab({ instance }: TabProps): ReactNode {
+export function OverviewTab({ instance, may }: TabProps): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const { name, project, location, expanded_config: config = {}, expanded_devices: devices = {} } = instance;
   const { data: state, error } = useApi<InstanceState>(instanceUrl(instance, '/state'), {
@@ -25,19 +27,17 @@ export function OverviewTab({ instance }: TabProps): ReactNode {
   });
   const live = isRunning(instance) ? state : undefined;
   const root = Object.values(devices).find(isRootDisk);
-  const isVm = instance.type === 'virtual-machine';
   const facts = {
     Member: isClustered && <Link to={path`/cluster/${location}`}>{location}</Link>,
     Image: config['image.description'] ?? [config['image.os'], config['image.release']].filter(Boolean).join(' '),
     System: live?.os_info ? `${live.os_info.os} ${live.os_info.os_version}` : undefined,
     Architecture: instance.architecture,
-    CPUs: config['limits.cpu'] ?? (isVm ? '1' : 'No limit'),
-    Memory: config['limits.memory'] ?? (isVm ? '1GiB' : 'No limit'),
+    ...limitsOf(instance),
     'Root disk': root?.['pool'] !== undefined && (
-      <>
-        {root['size'] && `${root['size']} in `}
+      <p>
+        {root['size'] && `${spaced(root['size'])} in `}
         <Link to={path`/storage/${root['pool']}`}>{root['pool']}</Link>
-      </>
+      </p>
     ),
     Profiles: instance.profiles.length > 0 && (
       <span className="chips">
@@ -52,36 +52,26 @@ export function OverviewTab({ instance }: TabProps): ReactNode {
     Started: live && <Time value={live.started_at} never="Unknown" />,
     Created: <Time value={instance.created_at} />,
   };
+  const health = <HealthCard instance={instance} may={may} health={live?.x_health} />;
   return (
     <>
       <Problem error={error} />
       {state?.x_problem && <Notice tone="warning">{state.x_problem}</Notice>}
       <div className="with-aside">
         <div className="stack">
-          {live?.x_health && <Health health={live.x_health} />}
+          {live?.x_health && health}
           <UsageCharts url={appendQuery(path`/1.0/x-usage/instances/${name}`, { project })} />
           {(state !== undefined || !isRunning(instance)) && <Nics state={live} />}
         </div>
-        <Card title="Details">
-          <Facts facts={facts} />
-        </Card>
+        <div className="stack">
+          <Card title="Details">
+            <Facts facts={facts} />
+          </Card>
+          <NotesCard instance={instance} may={may} />
+          {!live?.x_health && health}
+        </div>
       </div>
     </>
-  );
-}
-
-function Health({ health: { status, since, failures, last_check: last } }: { readonly health: InstanceHealth }): ReactNode {
-  const facts = {
-    Status: <Status status={HEALTH_NAMES[status]} />,
-    Since: <Time value={since} />,
-    'Failures in a row': failures > 0 && failures,
-    'Last check': last !== null && `${last.passed ? 'Passed' : 'Failed'}: ${last.message}`,
-    Output: last !== null && last.output !== '' && <pre className="check-output">{last.output}</pre>,
-  };
-  return (
-    <Card title="Health check">
-      <Facts facts={facts} />
-    </Card>
   );
 }
 

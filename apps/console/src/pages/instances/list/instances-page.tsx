@@ -1,4 +1,4 @@
-import { Box, Plus, SearchX, Trash2 } from 'lucide-react';
+import { Box, MoveRight, Plus, SearchX, Trash2 } from 'lucide-react';
 import { type ReactNode, useEffect, useEffectEvent, useMemo, useState } from 'react';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { instanceKey, useInstanceSummaries } from '../../../api/instance-summaries.js';
@@ -15,9 +15,12 @@ import { Empty, Loaded, Problem } from '../../../ui/notice.js';
 import { Card, Page } from '../../../ui/page.js';
 import { useSettled } from '../../../ui/use-settled.js';
 import { forEachInstance, namesOf } from '../bulk.js';
-import { ConfirmDelete, ConfirmStop, needsConfirmation } from '../confirmations.js';
+import { ConfirmDelete, ConfirmPower, needsConfirmation } from '../confirmations.js';
 import { isRunning, POWER, power, type PowerAction } from '../power.js';
 import { InstancesTable, useOrdered } from './instances-table.js';
+import { shownStatus } from '../health.js';
+import { MoveInstances } from '../move-dialog.js';
+import { useSearchedAddresses } from './use-glances.js';
 
 const STATES = [
   { value: '', label: 'All' },
@@ -66,7 +69,9 @@ export function InstancesPage(): ReactNode {
 }
 
 const textOf = (row: InstanceSummary): string =>
-  [row.name, row.description, row.image, row.location, row.project, row.status, typeName(row.type)].join(' ').toLowerCase();
+  [row.name, row.description, row.image, row.location, row.project, row.status, shownStatus(row), typeName(row.type), row.tags]
+    .join(' ')
+    .toLowerCase();
 
 function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSummary[]; readonly hasProjects: boolean }): ReactNode {
   const [savedQuery, saveQuery] = useSearchParameter('q');
@@ -78,7 +83,11 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
   const [state, setState] = useSearchParameter('status');
   const [ticked, setTicked] = useState<ReadonlySet<string>>(new Set());
   const { ordered, ...ordering } = useOrdered(rows);
-  const texts = useMemo(() => ordered.map(textOf), [ordered]);
+  const addresses = useSearchedAddresses(rows, query);
+  const texts = useMemo(
+    () => ordered.map((row) => (addresses.data ? `${textOf(row)} ${addresses.data.get(instanceKey(row)) ?? ''}` : textOf(row))),
+    [ordered, addresses.data],
+  );
   const shown = useMemo(() => {
     const matches = matcherOf(query);
     const isInState = (row: InstanceSummary): boolean => state === '' || (state === 'running' ? isRunning(row) : row.status === 'Stopped');
@@ -89,16 +98,14 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
 
   const may = useMay();
   const { project } = useSession();
-  const [progress, setProgress] = useState('');
   const action = useAction(({ kind, instances }: { kind: PowerAction; instances: readonly InstanceSummary[] }) =>
-    forEachInstance(instances, (instance) => power(instance, kind), setProgress),
+    forEachInstance(instances, (instance) => power(instance, kind)),
   );
   const run = (kind: PowerAction, among: readonly InstanceSummary[]): void => {
     const instances = among.filter(kind.appliesTo);
     const unknown = among.filter((row) => row.status === 'Error' && !kind.appliesTo(row));
     if (unknown.length > 0) notify(`Skipped because of the status Error: ${namesOf(unknown, project)}`, 'warning');
-    setProgress('');
-    if (needsConfirmation(kind, instances)) openDialog(<ConfirmStop action={kind} instances={instances} />);
+    if (needsConfirmation(kind, instances)) openDialog(<ConfirmPower action={kind} instances={instances} />);
     else action.run({ kind, instances });
   };
 
@@ -111,7 +118,7 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
           {selected.length > 0
             ? `${selected.length.toLocaleString('en')} selected`
             : `${shown.length < rows.length ? `${shown.length.toLocaleString('en')} of ` : ''}${countOf(rows.length, 'instance')}`}
-          {action.isBusy && ` · working ${progress}`}
+          {action.isBusy && ' · working'}
         </span>
         {selected.length > 0 && (
           <div className="row" role="group" aria-label="Actions for the selected instances">
@@ -121,12 +128,18 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
               </Button>
             ))}
             {may('instance', 'can_edit') && (
+              <Button icon={MoveRight} onClick={() => openDialog(<MoveInstances instances={selected} />)}>
+                Move
+              </Button>
+            )}
+            {may('instance', 'can_edit') && (
               <Button icon={Trash2} onClick={() => openDialog(<ConfirmDelete instances={selected} />)}>
                 Delete
               </Button>
             )}
           </div>
         )}
+        <Problem error={addresses.error} />
         <Problem
           error={action.error}
           action={
@@ -138,7 +151,7 @@ function Instances({ rows, hasProjects }: { readonly rows: readonly InstanceSumm
       </div>
       <Card isFlush>
         {shown.length === 0 ? (
-          <Empty icon={SearchX} title="No instance matches" />
+          <Empty icon={SearchX} title={addresses.isLoading ? 'Reading the addresses…' : 'No instance matches'} />
         ) : (
           <InstancesTable
             rows={shown}

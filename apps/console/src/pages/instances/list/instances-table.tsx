@@ -13,16 +13,17 @@ import { Menu } from '../../../ui/menu.js';
 import { cellClass, type Column, ColumnHeading, type Order, sorted } from '../../../ui/table.js';
 import { None, Status } from '../../../ui/values.js';
 import { ConfirmDelete } from '../confirmations.js';
-import { statusWithHealth } from '../health.js';
+import { shownStatus } from '../health.js';
 import { instancePage, isRunning, POWER, type PowerAction } from '../power.js';
 import { useGlances } from './use-glances.js';
+import { Tag } from '../tags.js';
 
 /** As in `.instances-table td`. */
 const ROW_HEIGHT = 52;
 
 const SORT_BY: Readonly<Record<string, (row: InstanceSummary) => string>> = {
   Name: ({ name }) => name,
-  Status: ({ status }) => status,
+  Status: shownStatus,
   Project: ({ project }) => project,
   Member: ({ location }) => location,
 };
@@ -120,7 +121,7 @@ function useColumns(
   const { server_clustered: isClustered } = useSession().server.environment;
   const columns: (Column<InstanceSummary> | false)[] = [
     { title: 'Name', cell: (row) => <NameCell row={row} /> },
-    { title: 'Status', width: '108px', cell: ({ status, health }) => <Status status={statusWithHealth(status, health)} /> },
+    { title: 'Status', width: '120px', cell: (row) => <Status status={shownStatus(row)} /> },
     hasProjects && { title: 'Project', width: '11%', isMinor: true, cell: ({ project }) => project },
     isClustered && { title: 'Member', width: '11%', isMinor: true, cell: ({ location }) => location },
     { title: 'Address', width: '16%', isMinor: true, cell: (row) => <AddressCell addresses={glanceOf(row)?.addresses ?? []} /> },
@@ -144,6 +145,9 @@ function NameCell({ row }: { readonly row: InstanceSummary }): ReactNode {
       <Icon role="img" aria-label={typeName(row.type)} />
       <div>
         <Link to={instancePage(row)}>{row.name}</Link>
+        {row.tags?.map((tag) => (
+          <Tag key={tag} tag={tag} />
+        ))}
         <div className="hint">{row.description || row.image || typeName(row.type)}</div>
       </div>
     </div>

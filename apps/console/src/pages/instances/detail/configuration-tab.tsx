@@ -1,18 +1,18 @@
 import type { ReactNode } from 'react';
 import { useApi } from '../../../api/queries.js';
 import { useProjectUrl } from '../../../api/session.js';
-import { DevicesCard } from '../../../editor/devices.js';
 import { ObjectEditor } from '../../../editor/object-editor.js';
 import { projectFlag } from '../../../text/commands.js';
 import { entityOf } from '../../../text/entities.js';
 import { Checkboxes } from '../../../ui/fields.js';
 import { instanceUrl } from '../power.js';
 import type { TabProps } from './tab.js';
+import { inheritedOf } from './instance-keys.js';
 
 const WRITABLE = ['description', 'architecture', 'profiles', 'config', 'devices', 'ephemeral', 'stateful'];
 
 export function ConfigurationTab({ instance, may }: TabProps): ReactNode {
-  const { name, project, config, expanded_config: expanded = {} } = instance;
+  const { name, project } = instance;
   const profiles = (useApi<string[]>(useProjectUrl()('/1.0/profiles')).data ?? []).map((url) => entityOf(url).name);
   const isReadOnly = !may('instance', 'can_edit');
   return (
@@ -22,7 +22,7 @@ export function ConfigurationTab({ instance, may }: TabProps): ReactNode {
       writable={WRITABLE}
       keys={{ entity: 'instance', instanceType: instance.type }}
       featured={['limits.cpu', 'limits.memory', 'boot.autostart']}
-      inherited={Object.fromEntries(Object.entries(expanded).filter(([key]) => !Object.hasOwn(config, key)))}
+      inherited={inheritedOf(instance)}
       command={(verb) => ['config', verb, name, projectFlag(project)]}
       isReadOnly={isReadOnly}
     >
@@ -41,21 +41,5 @@ export function ConfigurationTab({ instance, may }: TabProps): ReactNode {
         );
       }}
     </ObjectEditor>
-  );
-}
-
-export function DevicesTab({ instance, may }: TabProps): ReactNode {
-  const { name, project, devices, expanded_devices: expandedDevices, type: instanceType } = instance;
-  return (
-    <DevicesCard
-      owner={{
-        url: instanceUrl(instance),
-        devices,
-        expandedDevices,
-        instanceType,
-        command: (verb) => ['config', 'device', verb, projectFlag(project), name],
-      }}
-      isReadOnly={!may('instance', 'can_edit')}
-    />
   );
 }

@@ -1,0 +1,133 @@
+import { Pencil } from 'lucide-react';
+import type { ReactNode } from 'react';
+import { isRootDisk } from '@incus/api/devices/devices.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
+import { byteSizeError, parseByteSize } from '@incus/api/values/units.js';
+import { useSession } from '../../../api/session.js';
+import { DevicesCard } from '../../../editor/devices.js';
+import { BootOrderDialog } from '../../../editor/hardware/boot-order-dialog.js';
+import { bootOrderOf } from '../../../editor/hardware/boot-order.js';
+import { commandsOf, type DeviceOwner, saveDevices } from '../../../editor/hardware/device-owner.js';
+import { projectFlag } from '../../../text/commands.js';
+import { spaced } from '../../../text/quantities.js';
+import { Button } from '../../../ui/button.js';
+import { FormDialog, openDialog } from '../../../ui/dialog.js';
+import { Notice } from '../../../ui/notice.js';
+import { Card } from '../../../ui/page.js';
+import { Facts } from '../../../ui/values.js';
+import { FIRMWARE, FirmwareField, firmwareOf } from '../firmware.js';
+import { instanceUrl } from '../power.js';
+import { inheritedOf, InstanceKeysDialog } from './instance-keys.js';
+import { limitsOf, type TabProps } from './tab.js';
+
+const MIB = 2 ** 20;
+/** The default of `size.state`, which also holds the NVRAM. */
+const STATE_MIB = 500;
+
+export function HardwareTab({ instance, may }: TabProps): ReactNode {
+  const { server_clustered: isClustered } = useSession().server.environment;
+  const { name, project, type, devices, expanded_devices: expandedDevices = {}, expanded_config: config = {} } = instance;
+  const owner: DeviceOwner = {
+    url: instanceUrl(instance),
+    devices,
+    instance: { name, project, type, expandedDevices, member: isClustered ? instance.location : undefined },
+    command: (verb) => ['config', 'device', verb, projectFlag(project), name],
+  };
+  const [canEdit, isVm] = [may('instance', 'can_edit'), type === 'virtual-machine'];
+  const edit = (what: string, dialog: Parameters<typeof openDialog>[0]): ReactNode =>
+    canEdit && (
+      <Button isSmall icon={Pencil} aria-label={`Edit ${what}`} onClick={() => openDialog(dialog)}>
+        Edit
+      </Button>
+    );
+  const autostart = config['boot.autostart'];
+  return (
+    <>
+      {canEdit && isVm && <StateSpace instance={instance} owner={owner} />}
+      <div className="with-aside">
+        <DevicesCard owner={owner} isReadOnly={!canEdit} />
+        <div className="stack">
+          <Card title="System" actions={edit('system', <SystemDialog instance={instance} />)}>
+            <Facts
+              facts={{
+                ...limitsOf(instance),
+                Firmware: isVm && FIRMWARE[firmwareOf(config)].label,
+                Guest: isVm && config['image.os'],
+                Hibernation: isVm && (isTrue(config['migration.stateful']) ? 'On' : 'Off'),
+                Autostart: isTrue(autostart) ? 'Always' : isFalse(autostart) ? 'Never' : 'If it was running',
+              }}
+            />
+          </Card>
+          {isVm && (
+            <Card title="Boot order" actions={edit('boot order', <BootOrderDialog owner={owner} />)}>
+              <ol className="boot-order">
+                {bootOrderOf(expandedDevices).map((device) => (
+                  <li key={device}>{device}</li>
+                ))}
+              </ol>
+            </Card>
+          )}
+        </div>
+      </div>
+    </>
+  );
+}
+
+function SystemDialog({ instance }: { readonly instance: Instance }): ReactNode {
+  const isVm = instance.type === 'virtual-machine';
+  const hints = {
+    'limits.cpu': 'A number, or CPUs of the host such as 0-3.',
+    'limits.memory': '',
+    'boot.autostart': 'By default it starts if it was running.',
+    ...(isVm && { 'migration.stateful': 'Rules out directories that are shared with the host.' }),
+    'security.nesting': isVm ? 'The guest can run VMs.' : 'For Docker and other containers inside it.',
+    'security.protection.delete': '',
+  };
+  return (
+    <InstanceKeysDialog title={`System of ${instance.name}`} instance={instance} hints={hints}>
+      {(value, onChange) =>
+        isVm && (
+          <FirmwareField
+            value={firmwareOf({ ...inheritedOf(instance), ...value })}
+            onChange={(firmware) => onChange({ ...value, ...FIRMWARE[firmware].keys })}
+          />
+        )
+      }
+    </InstanceKeysDialog>
+  );
+}
+
+const mibOf = (size = ''): number => (byteSizeError(size) === undefined ? Math.ceil(parseByteSize(size) / MIB) : 0);
+
+/** On a pool with quotas, a hibernation fails if the memory does not fit. */
+function StateSpace({ instance, owner }: { readonly instance: Instance; readonly owner: DeviceOwner }): ReactNode {
+  const { expanded_config: config = {}, expanded_devices: devices = {} } = instance;
+  const [name, root] = Object.entries(devices).find(([, device]) => isRootDisk(device)) ?? [];
+  const [memory, space] = [mibOf(config['limits.memory'] ?? '1GiB'), mibOf(root?.['size.state']) || STATE_MIB];
+  if (name === undefined || !isTrue(config['migration.stateful']) || memory < space) return null;
+  const size = `${memory + STATE_MIB}MiB`;
+  const changes = { [name]: { ...root, 'size.state': size } };
+  const dialog = (
+    <FormDialog
+      title="Make space for hibernation"
+      submitLabel="Save"
+      command={commandsOf(owner, changes)}
+      onSubmit={() => saveDevices(owner, changes)}
+    >
+      <p>The root disk gets {spaced(size)} for the saved state, beside its own size.</p>
+    </FormDialog>
+  );
+  return (
+    <Notice
+      tone="warning"
+      action={
+        <Button isSmall onClick={() => openDialog(dialog)}>
+          Make space
+        </Button>
+      }
+    >
+      Hibernation can fail: the VM has {memory} MiB of memory, and {space} MiB to save it in.
+    </Notice>
+  );
+}
