@@ -62,8 +62,9 @@ export abstract class FilesController {
     const type = headerOf(request, 'x-incus-type') ?? 'file';
     const owner = { uid: numberHeader(request, 'x-incus-uid'), gid: numberHeader(request, 'x-incus-gid'), mode: modeHeader(request) };
     const write = headerOf(request, 'x-incus-write') ?? 'overwrite';
-    if (write !== 'overwrite' && write !== 'append') throw invalid(`Bad file write mode: ${write}`);
-    if (type === 'file') await files.writeFile(path, body, { ...owner, append: write === 'append' });
+    if (write !== 'overwrite' && write !== 'append' && write !== 'x-replace') throw invalid(`Bad file write mode: ${write}`);
+    if (type === 'file' && write === 'x-replace') await files.replaceFile(path, body, owner);
+    else if (type === 'file') await files.writeFile(path, body, { ...owner, append: write === 'append' });
     else if (type === 'symlink') await files.makeSymlink(path, body);
     else if (type === 'directory') await files.makeDirectory(path, owner);
     else throw invalid(`Bad file type: ${type}`);

@@ -8,6 +8,7 @@ import { type FileAttributes, isDirectory, isRegular, isSymlink, SftpStatus } fr
 import { readAll } from '../http/body.js';
 import type { FileTree } from './file-tree.js';
 import { emptyDirectory, treeRoot } from './remove-tree.js';
+import { replaceFile } from './replace-file.js';
 
 export interface FileFacts {
   readonly type: 'file' | 'directory' | 'symlink';
@@ -109,6 +110,16 @@ export class TreeFiles {
       await named('open', path, writing);
       // An agent in a virtual machine does not look at the mode before.
       if (!existed) await own(client, path, { ...options, mode: options.mode ?? FILE_MODE }, () => client.remove(path));
+    });
+    this.tree.announce('pushed', path);
+  }
+
+  /** As {@link writeFile}, but the file is whole at every moment: the old one or the new one. */
+  async replaceFile(path: string, content: AsyncIterable<Uint8Array>, options: Ownership): Promise<void> {
+    await this.change((client) => {
+      const ownNew = (file: string): Promise<void> =>
+        own(client, file, { ...options, mode: options.mode ?? FILE_MODE }, () => client.remove(file));
+      return named('replace', path, replaceFile(client, path, content, ownNew));
     });
     this.tree.announce('pushed', path);
   }

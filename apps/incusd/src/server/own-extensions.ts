@@ -83,4 +83,6 @@ export const OWN: readonly string[] = [
   'x_mesh_networks',
   // `/1.0/x-apply` carries out a plan; `/1.0/x-stacks`; the keys and options that Compose files need.
   'x_stacks',
+  // `X-Incus-write: x-replace`: an interrupted upload of a file leaves the old one.
+  'x_file_replace',
 ];

@@ -12,7 +12,13 @@ export const supportedExtensions = (gate?: Pick<VersionGate, 'has'>): readonly s
     .filter((name) => name !== 'x_stacks' || gate?.has('stacks') !== false)
     .filter((name) => name !== 'x_backup_sets' || gate?.has('backupSets') !== false);
 
-const OF_WHOLE_CHANGES: readonly string[] = ['x_refresh_config', 'x_volume_moves', 'x_backup_restore_overrides', 'x_force_delete'];
+const OF_WHOLE_CHANGES: readonly string[] = [
+  'x_refresh_config',
+  'x_volume_moves',
+  'x_backup_restore_overrides',
+  'x_force_delete',
+  'x_file_replace',
+];
 
 const OF_BACKUPS: readonly string[] = ['backup_s3_upload', 'snapshot_manual_expiry', 'backup_override_config', 'direct_backup'];
 
