@@ -14,6 +14,7 @@ const GENERATORS = [
   { script: 'tools/generate/conformance.mjs', outputs: ['docs/reference/conformance.md'] },
   { script: 'tools/generate/performance.mjs', outputs: ['docs/reference/performance.md'] },
   { script: 'tools/generate/openapi/main.mjs', outputs: ['docs/reference/openapi.json'] },
+  { script: 'tools/generate/entity-paths.mjs', outputs: ['libs/api/src/server/entity-paths.generated.ts'] },
 ];
 
 let stale = 0;

@@ -1,11 +1,12 @@
 import { useQueries } from '@tanstack/react-query';
 import { useMemo } from 'react';
 import type { Image } from '@incus/api/images/image.js';
+import type { EntityPath } from '@incus/api/server/entity-paths.generated.js';
 import { appendQuery, path } from '@incus/client/calls.js';
 import { client } from '../api/client.js';
 import { useInstanceSummaries } from '../api/instance-summaries.js';
 import { useApi } from '../api/queries.js';
-import { useMay, useProjectUrl, useSession } from '../api/session.js';
+import { type May, type Session, useMay, useProjectUrl, useSession } from '../api/session.js';
 import { entityOf } from '../text/entities.js';
 import { capitalised, typeName } from '../text/format.js';
 import { useNavigation } from './navigation.js';
@@ -20,6 +21,54 @@ export interface Found {
   readonly also?: string;
 }
 
+interface Scope {
+  readonly server: Session['server'];
+  readonly may: May;
+  readonly inProject: (url: string) => string;
+  readonly pools: readonly string[];
+}
+
+/** Kinds that are found by the object that they belong to. */
+type Part = `${string}/*/${string}`;
+
+const ofAdministrators =
+  (url: string) =>
+  ({ may }: Scope) =>
+    may('server', 'can_edit') ? [url] : [];
+
+/** The URLs that list each kind of object, or why there are none. A new kind in the API does not compile until it is here. */
+const LISTS: Readonly<
+  Record<Exclude<EntityPath, Part>, ((scope: Scope) => readonly string[]) | 'read below' | 'has no page' | 'has no name'>
+> = {
+  'instances/*': 'read below',
+  'images/*': 'read below',
+  'images/aliases/*': 'read below',
+  'storage-pools/*': ({ server, pools, inProject }) => [
+    '/1.0/storage-pools',
+    ...pools.map((pool) => inProject(path`/1.0/storage-pools/${pool}/volumes/custom`)),
+    ...(server.api_extensions.includes('storage_buckets') ? pools.map((pool) => inProject(path`/1.0/storage-pools/${pool}/buckets`)) : []),
+  ],
+  'x-stacks/*': ({ server, inProject }) => (server.api_extensions.includes('x_stacks') ? [inProject('/1.0/x-stacks')] : []),
+  'projects/*': () => ['/1.0/projects'],
+  'profiles/*': ({ inProject }) => [inProject('/1.0/profiles')],
+  'networks/*': ({ inProject }) => [inProject('/1.0/networks')],
+  'network-acls/*': ({ inProject }) => [inProject('/1.0/network-acls')],
+  'cluster/members/*': ({ server }) => (server.environment.server_clustered ? ['/1.0/cluster/members'] : []),
+  'x-backup-repositories/*': ofAdministrators('/1.0/x-backup-repositories'),
+  'x-auth/groups/*': ofAdministrators('/1.0/x-auth/groups'),
+  'x-auth/tokens/*': ofAdministrators('/1.0/x-auth/tokens'),
+  'x-notification-targets/*': 'has no page',
+  'cluster/groups/*': 'has no page',
+  'network-address-sets/*': 'has no page',
+  'network-integrations/*': 'has no page',
+  'network-zones/*': 'has no page',
+  'certificates/*': 'has no name',
+  'x-auth/logins/*': 'has no name',
+  'x-auth/passkeys/*': 'has no name',
+  'operations/*': 'has no name',
+  'warnings/*': 'has no name',
+};
+
 /** The pages, the instances of all projects, and the other objects of the current project and the server. */
 export function useFindable(): readonly Found[] {
   const { project, server } = useSession();
@@ -27,14 +76,8 @@ export function useFindable(): readonly Found[] {
   const pages = useNavigation().flatMap(([, destinations]) => destinations.map(({ title, to }) => ({ kind: 'Page', name: title, to })));
   const instances = useInstanceSummaries(undefined).data;
   const images = useApi<Image[]>(inProject('/1.0/images', { recursion: 1 })).data ?? [];
-  const pools = useApi<string[]>('/1.0/storage-pools').data ?? [];
-  const lists = [
-    '/1.0/projects',
-    ...['/1.0/profiles', '/1.0/networks', '/1.0/network-acls'].map((url) => inProject(url)),
-    ...pools.map((url) => inProject(path`/1.0/storage-pools/${entityOf(url).name}/volumes/custom`)),
-    ...(server.environment.server_clustered ? ['/1.0/cluster/members'] : []),
-    ...(may('server', 'can_edit') ? ['/1.0/x-auth/groups', '/1.0/x-auth/tokens'] : []),
-  ];
+  const pools = (useApi<string[]>('/1.0/storage-pools').data ?? []).map((url) => entityOf(url).name);
+  const lists = Object.values(LISTS).flatMap((list) => (typeof list === 'string' ? [] : list({ server, may, inProject, pools })));
   const urls = useQueries({
     queries: lists.map((url) => ({ queryKey: ['api', url], queryFn: () => client.get<string[]>(url), meta: { refresh: 'events' } })),
     combine: (results) => results.flatMap(({ data }) => data?.value ?? []),
@@ -62,7 +105,7 @@ export function useFindable(): readonly Found[] {
       : []),
     ...pages,
     ...ofInstances,
-    ...[...new Set([...pools, ...urls])].flatMap(ofUrl),
+    ...[...new Set(urls)].flatMap(ofUrl),
     ...images.map(({ fingerprint, aliases, properties }) => ({
       kind: 'Image',
       name: aliases[0]?.name ?? properties['description'] ?? fingerprint.slice(0, 12),

@@ -140,7 +140,7 @@ function DeleteProject({ project }: { readonly project: Project }): ReactNode {
   const isForced = contents.length > 0;
   const losses = [...new Set(contents.map(({ kind }) => kind))].map((kind) => {
     const names = contents.filter((one) => one.kind === kind).map((one) => one.name);
-    const withData = kind === 'instance' || kind === 'volume' ? ' with all data, snapshots and backups' : '';
+    const withData = kind === 'instance' || kind === 'volume' || kind === 'bucket' ? ' with all data, snapshots and backups' : '';
     return `${countOf(names.length, kind)}${withData}: ${names.slice(0, NAMED_MAX).join(', ')}${names.length > NAMED_MAX ? ', …' : ''}`;
   });
   return (
