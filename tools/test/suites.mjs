@@ -129,6 +129,12 @@ export const SUITES = [
   forRelease('networks', 'bridge-projects. host-repair. network-extensions. ovn-', NETWORKS, daemon('host-state/')),
   slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('apply/')], 'released daemon'),
   slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('apply/ stacks/')], 'stack servers'),
+  slow(
+    'release/reverse-proxy',
+    release('reverse-proxy.'),
+    [...CONSOLE, ...daemon('http/'), 'docs/access/reverse-proxy.md'],
+    'stack servers',
+  ),
   forRelease('mesh', 'mesh-', NETWORKS, daemon('host-state/ health/')),
   forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
   forRelease('replication', 'replication', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
