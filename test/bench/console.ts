@@ -11,9 +11,10 @@ const ROWS_AT_ONCE = 500;
 const ROUNDS = 7;
 const COLUMNS = 'node_id, architecture, type, creation_date, description, project_id';
 
-/** Bytes on the wire of everything but the API, without headers. */
+/** Bytes on the wire of everything but the API and the scripts that are fetched afterwards, without headers. */
 const FILE_BYTES = `[...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')]
-  .filter(({ name }) => !name.includes('/1.0')).reduce((sum, entry) => sum + entry.encodedBodySize, 0)`;
+  .filter(({ name, startTime }) => !name.includes('/1.0') && !(startTime >= performance.getEntriesByName('prefetch')[0]?.startTime))
+  .reduce((sum, entry) => sum + entry.encodedBodySize, 0)`;
 
 /** Notes when the frame with the first row has been drawn, in milliseconds since the navigation began. */
 const NOTE_FIRST_ROW = `new MutationObserver((_changes, observer) => {

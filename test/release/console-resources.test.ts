@@ -132,6 +132,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.dialog.getByLabel('Root file system').setInputFiles(fileOf('root.tar.gz', gzipSync(archive({ name: 'file', data: 'x' }))));
     await admin.fill('Alias', 'old/name');
     await admin.submit();
+    await admin.click('Open');
     await admin.click('Add alias');
     await admin.fill('Name', 'tiny');
     await admin.submit();
@@ -164,6 +165,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
       await admin.fill('Alias', 'busy');
       await admin.inspect('image-download');
       await admin.submit();
+      await admin.click('Open');
     } finally {
       server.closeAllConnections();
       server.close();
@@ -378,6 +380,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.dialog.getByLabel('File', { exact: true }).setInputFiles(fileOf('debian 13.iso', Buffer.alloc(65_536, 1)));
     await admin.select('Member', 'm3');
     await admin.submit();
+    await admin.click('Open');
     await heading('debian-13');
     expect(read('/1.0/storage-pools/local/volumes/custom/debian-13')).toMatchObject({ content_type: 'iso', location: 'm3' });
     await admin.click('local');

@@ -22,6 +22,8 @@ const result = await build({
     target: 'es2023',
     // The content security policy allows no fonts in `data:` URLs.
     assetsInlineLimit: 0,
+    // A style sheet that fails to load with a script is never fetched again.
+    cssCodeSplit: false,
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
     chunkSizeWarningLimit: 800,

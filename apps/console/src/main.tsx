@@ -12,6 +12,7 @@ import './styles/overlays.css';
 import './styles/editor.css';
 import './styles/charts.css';
 import './styles/shell.css';
+import './styles/tray.css';
 
 followTheme();
 createRoot(document.getElementById('root')!).render(

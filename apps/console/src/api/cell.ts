@@ -18,6 +18,22 @@ export class Cell<T> {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   };
+
+  /** Waits until the value passes the test. */
+  async until(test: (value: T) => boolean, signal?: AbortSignal): Promise<void> {
+    while (!test(this.current)) {
+      signal?.throwIfAborted();
+      await new Promise<void>((resolve) => {
+        const wake = (): void => {
+          this.listeners.delete(wake);
+          signal?.removeEventListener('abort', wake);
+          resolve();
+        };
+        this.listeners.add(wake);
+        signal?.addEventListener('abort', wake);
+      });
+    }
+  }
 }
 
 export const useCell = <T>(cell: Cell<T>): T => useSyncExternalStore(cell.subscribe, cell.get);

@@ -1,23 +1,18 @@
-import { LOGIN_PROOF_HEADER, LOGIN_PROOF_PARAMETER } from '@incus/api/access/auth-login.js';
-import { appendQuery } from '@incus/client/calls.js';
+import { LOGIN_PROOF_PARAMETER } from '@incus/api/access/auth-login.js';
+import { appendQuery, type CallOptions } from '@incus/client/calls.js';
 import { FetchClient } from '@incus/client/fetch-client.js';
+import { acrossLogins, loginHeaders, loginProof } from './login.js';
 import { notify, notifyOfState } from './notifications.js';
 
-const PROOF_KEY = 'incus.login';
-
-/** The page's half of a login by link or passkey. Browsers with a certificate or an OIDC login have none. */
-export const loginProof = {
-  get: (): string | undefined => localStorage.getItem(PROOF_KEY) ?? undefined,
-  set: (proof: string): void => localStorage.setItem(PROOF_KEY, proof),
-  clear: (): void => localStorage.removeItem(PROOF_KEY),
-};
-
-export function loginHeaders(): Record<string, string> {
-  const proof = loginProof.get();
-  return proof === undefined ? {} : { [LOGIN_PROOF_HEADER]: proof };
+/** A read does not fail at the end of a login, which would take its page and the drafts there along. It waits for the next login. */
+class ConsoleClient extends FetchClient {
+  override send(method: string, url: string, options: CallOptions = {}): Promise<Response> {
+    const send = (): Promise<Response> => super.send(method, url, options);
+    return method === 'GET' || method === 'HEAD' ? acrossLogins(send, options.signal) : send();
+  }
 }
 
-export const client = new FetchClient({
+export const client: FetchClient = new ConsoleClient({
   headers: loginHeaders,
   onWarning: (text, isOfRead) => (isOfRead ? notifyOfState(text) : notify(text, 'warning')),
 });

@@ -14,6 +14,7 @@ class Socket extends EventTarget {
 let sockets: Socket[];
 let revisions: unknown[];
 let reachable: boolean[];
+let blocks: number;
 let answers: boolean;
 let feed: EventFeed;
 
@@ -26,7 +27,7 @@ async function close(): Promise<void> {
 
 beforeEach(() => {
   jest.useFakeTimers();
-  [sockets, revisions, reachable, answers] = [[], [], [], true];
+  [sockets, revisions, reachable, answers, blocks] = [[], [], [], true, 0];
   feed = new EventFeed(
     {},
     {
@@ -34,6 +35,7 @@ beforeEach(() => {
       probe: async () => answers,
       onEvent: ({ revision }) => revisions.push(revision),
       onOpen: () => undefined,
+      onBlocked: () => blocks++,
       onReachable: (state) => reachable.push(state),
     },
   );
@@ -67,4 +69,20 @@ test('it notices a server that has frozen without closing the websocket', async 
   answers = false;
   await jest.advanceTimersByTimeAsync(11_000);
   expect([reachable.at(-1), sockets.length]).toEqual([false, 2]);
+});
+
+test('it reports blocked events after three refusals by a server that answers, and not during an outage', async () => {
+  answers = false;
+  for (let attempt = 0; attempt < 4; attempt++) await close();
+  answers = true;
+  for (let attempt = 0; attempt < 2; attempt++) await close();
+  expect(blocks).toBe(0);
+  await close();
+  expect(blocks).toBe(1);
+});
+
+test('it reports a handshake that gets no answer, and tries again', async () => {
+  await close();
+  await jest.advanceTimersByTimeAsync(12_000);
+  expect([blocks, sockets.length]).toEqual([1, 3]);
 });

@@ -17,6 +17,8 @@ export interface FeedPorts {
   /** Called when the stream opens. Changes without a revision, such as a member's failure, are not replayed. */
   onOpen(): void;
   onReachable(isReachable: boolean): void;
+  /** The server answers requests, but no websocket opens, as behind a proxy that does not pass them on. Ends with `onOpen`. */
+  onBlocked(): void;
 }
 
 /** `/1.0/events` over any number of connections, resumed by revision. */
@@ -52,7 +54,7 @@ export class EventFeed {
     });
     socket.addEventListener('message', ({ data }) => this.socket === socket && this.receive(String(data)));
     socket.addEventListener('close', () => void (this.socket === socket && this.reconnect(hasOpened)));
-    this.watch(socket);
+    this.watch(socket, () => hasOpened);
   }
 
   private receive(text: string): void {
@@ -62,13 +64,15 @@ export class EventFeed {
     if (this.position.isNew(event, text)) this.ports.onEvent(event);
   }
 
-  private watch(socket: FeedSocket): void {
+  private watch(socket: FeedSocket, hasOpened: () => boolean): void {
     const check = async (): Promise<void> => {
       const isReachable = await this.ports.probe();
       if (this.socket !== socket) return;
       this.ports.onReachable(isReachable);
-      if (isReachable) this.watch(socket);
-      else await this.reconnect(true);
+      if (isReachable && hasOpened()) return this.watch(socket, hasOpened);
+      // A proxy may leave the handshake unanswered.
+      if (isReachable) this.ports.onBlocked();
+      await this.reconnect(true);
     };
     this.timer = setTimeout(() => void check(), PROBE_EVERY_MS);
   }
@@ -81,6 +85,7 @@ export class EventFeed {
     // A browser does not say why a handshake failed. If the server answers and refuses twice, it no longer has the missed events.
     this.refusals = isReachable && !hadOpened ? this.refusals + 1 : 0;
     if (this.refusals >= 2) this.position.forget();
+    if (this.refusals >= 3) this.ports.onBlocked();
     this.timer = setTimeout(() => this.connect(), this.retryMs);
     this.retryMs = Math.min(this.retryMs * 2, RETRY_MS_MAX);
   }

@@ -3,15 +3,18 @@ import type { Server } from '@incus/api/server/server.js';
 import { ApiError } from '@incus/client/api-error.js';
 import { entityOf } from '../text/entities.js';
 import { Cell } from './cell.js';
-import { client, openSocket } from './client.js';
+import { openSocket } from './client.js';
 import { EventFeed } from './event-feed.js';
 import { instanceKey, type InstanceName, reloadAllSummaries, reloadSummaries } from './instance-summaries.js';
+import { direct } from './login.js';
 import { queryClient, refreshQueries, SERVER_KEY } from './queries.js';
 
 export type LifecycleEvent = Omit<Event, 'metadata'> & { readonly metadata: EventLifecycle };
 
 /** Whether the member that serves this page answers. */
 export const isReachable = new Cell(true);
+/** Whether the server answers, but its events do not arrive. */
+export const areEventsBlocked = new Cell(false);
 /** The lifecycle events since the page was opened, the newest first. */
 export const recentEvents = new Cell<readonly LifecycleEvent[]>([]);
 
@@ -30,10 +33,18 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 export function followEvents(project: string | undefined): () => void {
   const feed = new EventFeed(
     { type: 'lifecycle,operation', ...(project === undefined ? { 'all-projects': true } : { project }) },
-    { open: openSocket, probe, onEvent, onOpen, onReachable: (state) => isReachable.set(state) },
+    {
+      open: openSocket,
+      probe,
+      onEvent,
+      onOpen,
+      onReachable: (state) => isReachable.set(state),
+      onBlocked: () => areEventsBlocked.set(true),
+    },
   );
   let isFirst = true;
   function onOpen(): void {
+    areEventsBlocked.set(false);
     // At the first connection, what is still loading is new enough, and is not asked twice.
     void queryClient.invalidateQueries(
       { predicate: ({ meta }) => meta?.['refresh'] !== 'never', ...(isFirst && { stale: true }) },
@@ -48,7 +59,7 @@ async function probe(): Promise<boolean> {
   try {
     // Without a majority a member answers from its own copy only if asked to.
     const headers = { 'cache-control': 'max-stale' };
-    const { value } = await client.get<Server>('/1.0', { headers, signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
+    const { value } = await direct.get<Server>('/1.0', { headers, signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
     if (value.auth !== 'trusted') void queryClient.invalidateQueries({ queryKey: SERVER_KEY });
     return true;
   } catch (error) {

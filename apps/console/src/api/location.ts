@@ -1,5 +1,5 @@
 import { useLocation, useParams, useRouter } from '@tanstack/react-router';
-import { type ComponentType, useCallback, useSyncExternalStore } from 'react';
+import { type ComponentType, createContext, useCallback, useContext, useSyncExternalStore } from 'react';
 
 export const BASE = '/ui';
 
@@ -43,14 +43,30 @@ export function useHref(): (to: string) => string {
   );
 }
 
+export interface NavigationScope {
+  /** If set, it gets the page instead of the browser. */
+  divert?: (to: string) => void;
+}
+
+export const NavigationContext = createContext<NavigationScope>({});
+
+/** The function does nothing once the user has gone to a different page: work that ends late must not take them away from there. */
 export function useNavigate(): (to: string) => void {
   const { history } = useRouter();
-  const hrefOf = useHref();
-  return useCallback((to) => history.push(hrefOf(to)), [history, hrefOf]);
+  const [hrefOf, scope, pathname] = [useHref(), useContext(NavigationContext), usePathname()];
+  return useCallback(
+    (to) => {
+      if (scope.divert) scope.divert(to);
+      else if (belowBase(history.location.pathname) === pathname) history.push(hrefOf(to));
+    },
+    [history, hrefOf, scope, pathname],
+  );
 }
+
+const belowBase = (pathname: string): string => pathname.slice(BASE.length) || '/';
 
 /** The current path below the console's base, still percent-encoded. */
 export function usePathname(): string {
   const { history } = useRouter();
-  return useSyncExternalStore(history.subscribe, () => history.location.pathname.slice(BASE.length) || '/');
+  return useSyncExternalStore(history.subscribe, () => belowBase(history.location.pathname));
 }

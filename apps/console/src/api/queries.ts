@@ -1,4 +1,4 @@
-import { keepPreviousData, QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+import { keepPreviousData, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
 import { ApiError, hasStatus } from '@incus/client/api-error.js';
 import type { Versioned } from '@incus/client/calls.js';
 import { client } from './client.js';
@@ -7,13 +7,6 @@ export const SERVER_KEY = ['server'] as const;
 const RETRIES = 2;
 
 export const queryClient: QueryClient = new QueryClient({
-  queryCache: new QueryCache({
-    onError(error, { queryKey }) {
-      // The login may have ended. The server's reply about itself says so, and then the login page takes over.
-      if (queryKey[0] !== SERVER_KEY[0] && (hasStatus(error, 401) || hasStatus(error, 403)))
-        void queryClient.invalidateQueries({ queryKey: SERVER_KEY }, { cancelRefetch: false });
-    },
-  }),
   defaultOptions: {
     // The server may be on this computer, so requests go out even when the browser believes that it is offline.
     queries: {

@@ -3,10 +3,11 @@ import { useEffect, useRef } from 'react';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { Envelope } from '@incus/api/values/envelope.js';
 import { ApiError, ConnectError, hasStatus } from '@incus/client/api-error.js';
-import { path } from '@incus/client/calls.js';
+import { path, type Reply } from '@incus/client/calls.js';
 import { envelopeOf } from '@incus/client/fetch-client.js';
 import { formatBytes, messageOf } from '../text/format.js';
-import { client, loginHeaders } from './client.js';
+import { client } from './client.js';
+import { acrossLogins, isUnauthorized, loginHeaders } from './login.js';
 import { notify } from './notifications.js';
 import { refreshQueries } from './queries.js';
 
@@ -17,7 +18,10 @@ interface RequestOptions {
   readonly etag?: string | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly onProgress?: Progress | undefined;
-  /** Cancels the upload or the operation. An operation that cannot be cancelled is awaited to its end. */
+  /**
+   * Of a task. Cancels the upload or the operation; one that cannot be cancelled is awaited to its end.
+   * With it, a request waits for a new login if the last one has ended.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -30,8 +34,9 @@ const REFRESH_WAITED_MS = 1500;
  */
 export async function request<T = unknown>(method: string, url: string, body?: unknown, options: RequestOptions = {}): Promise<T> {
   options.signal?.throwIfAborted();
+  const send = (): Promise<Reply<unknown>> => client.call(method, url, { body, etag: options.etag, headers: options.headers });
   try {
-    const { envelope } = await client.call(method, url, { body, etag: options.etag, headers: options.headers });
+    const { envelope } = await (options.signal ? acrossLogins(send, options.signal) : send());
     return (await outcomeOf(envelope, options)) as T;
   } catch (error) {
     if (!(error instanceof ConnectError)) throw error;
@@ -39,9 +44,15 @@ export async function request<T = unknown>(method: string, url: string, body?: u
   }
 }
 
-/** As {@link request}, with a file as the body. `fetch` cannot report the progress of an upload. */
+/** As {@link request}, with a file as the body. If the login ends, the upload starts again after the next one. */
 export async function upload<T = Operation>(url: string, file: Blob, options: RequestOptions = {}): Promise<T> {
-  const { headers, onProgress, signal } = options;
+  // The server closes the connections of a login that ends.
+  const isRefusal = (error: unknown): boolean => isUnauthorized(error) || error instanceof ConnectError;
+  return (await outcomeOf(await acrossLogins(() => post(url, file, options), options.signal, isRefusal), options)) as T;
+}
+
+/** `fetch` cannot report the progress of an upload. */
+async function post(url: string, file: Blob, { headers, onProgress, signal }: RequestOptions): Promise<Envelope> {
   signal?.throwIfAborted();
   const transfer = new XMLHttpRequest();
   await new Promise((resolve, reject) => {
@@ -57,7 +68,7 @@ export async function upload<T = Operation>(url: string, file: Blob, options: Re
     signal?.addEventListener('abort', () => transfer.abort());
     transfer.send(file);
   });
-  return (await outcomeOf(envelopeOf(transfer.status, transfer.responseText), options)) as T;
+  return envelopeOf(transfer.status, transfer.responseText);
 }
 
 async function outcomeOf({ type, metadata }: Envelope, { onProgress, signal }: RequestOptions): Promise<unknown> {

@@ -1,12 +1,12 @@
 import { type ReactNode, useEffect, useRef } from 'react';
 import { path } from '@incus/client/calls.js';
 import { useCell } from '../api/cell.js';
-import { isReachable } from '../api/live.js';
+import { areEventsBlocked, isReachable } from '../api/live.js';
 import { usePathname } from '../api/location.js';
 import { refreshQueries } from '../api/queries.js';
-import { useMembers, useSession } from '../api/session.js';
+import { useMay, useMembers, useSession } from '../api/session.js';
 import { isSilent } from '../text/members.js';
-import { Link } from '../ui/link.js';
+import { Link, ManualLink } from '../ui/link.js';
 import { Notice } from '../ui/notice.js';
 
 const NAMED_MAX = 5;
@@ -20,9 +20,16 @@ export function ConnectionBanner(): ReactNode {
   // These pages say it themselves.
   const isSaid = /^\/(cluster|upgrade|$)/.test(usePathname());
   const alternatives = others.filter((member) => !isSilent(member) && member.url.startsWith('https://'));
+  const [answers, isBlocked, may] = [useCell(isReachable), useCell(areEventsBlocked), useMay()];
   return (
     <div className="connection-banner" role="status">
-      {useCell(isReachable) ? (
+      {answers && isBlocked && may('project', 'can_view_events') && (
+        <Notice tone="warning" action={<ManualLink page="access/reverse-proxy" />}>
+          <strong>Live updates are off.</strong> Websockets do not reach the server, so pages are read again every 5 seconds, and terminals
+          and screens do not work. A reverse proxy must pass on websockets.
+        </Notice>
+      )}
+      {answers ? (
         silent.length > 0 &&
         !isSaid && (
           <Notice tone="warning">

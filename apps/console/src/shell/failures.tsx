@@ -13,7 +13,7 @@ export const NotFound = (): ReactNode => (
   </Page>
 );
 
-/** A page threw an error, or its script could not be loaded, as after an upgrade of the server. */
+/** A page threw an error. */
 export const Broken = ({ error }: { readonly error: unknown }): ReactNode => (
   <Page title="This page failed">
     <Notice tone="bad" action={<Button onClick={() => location.reload()}>Reload</Button>}>

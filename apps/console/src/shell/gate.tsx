@@ -3,22 +3,25 @@ import { type ReactNode, useEffect, useMemo } from 'react';
 import type { AuthSelf } from '@incus/api/access/auth-group.js';
 import type { AuthEntitlements } from '@incus/api/access/auth-login.js';
 import type { Server } from '@incus/api/server/server.js';
-import { hasStatus } from '@incus/client/api-error.js';
-import { client, loginProof } from '../api/client.js';
-import { followEvents } from '../api/live.js';
+import { useCell } from '../api/cell.js';
+import { areEventsBlocked, followEvents } from '../api/live.js';
 import { usePathname, useSearchParameter } from '../api/location.js';
+import { claimPage, hasLoginEnded, loginProof, readServer } from '../api/login.js';
 import { queryClient, refreshQueries, SERVER_KEY, useApi } from '../api/queries.js';
 import { reloadAllSummaries } from '../api/instance-summaries.js';
+import { prefetchScripts } from '../api/scripts.js';
 import { entitlementsUrl, type Session, SessionContext } from '../api/session.js';
 import { LinkLogin, LoginFrame, LoginPage, LogOutButton } from '../pages/login/login-page.js';
 import { entityOf } from '../text/entities.js';
-import { closeDialog } from '../ui/dialog.js';
 import { Button } from '../ui/button.js';
 import { Loading, Problem } from '../ui/notice.js';
+import { LoginAgain } from './login-again.js';
 import { Shell } from './shell.js';
 
-/** For users whose role gives them no events. */
+/** While there are no events. */
 const POLL_MS = 5000;
+/** The first view has the network and the CPU for itself for this long. */
+const PREFETCH_DELAY_MS = 1500;
 /** A member without a majority still says who and what is there, so that the console can show what is wrong. */
 const EVEN_IF_STALE = { refresh: 'events', allowsStale: true } as const;
 
@@ -27,33 +30,21 @@ export function Gate(): ReactNode {
   return usePathname() === '/login' ? <LinkLogin /> : <Authenticated />;
 }
 
-/** @returns Null if the browser is not logged in. */
-async function readServer(): Promise<Server | null> {
-  const proof = loginProof.get();
-  try {
-    const { value } = await client.getEvenIfStale<Server>('/1.0');
-    return value.auth === 'trusted' ? value : null;
-  } catch (error) {
-    if (!hasStatus(error, 401)) throw error;
-    if (proof === undefined) return null;
-    // The login has ended, but the browser may still have a certificate, or another tab may have logged in again.
-    if (loginProof.get() === proof) loginProof.clear();
-    return readServer();
-  }
-}
-
 function Authenticated(): ReactNode {
-  const { data: server, error } = useQuery({
+  const hasEnded = useCell(hasLoginEnded);
+  const {
+    data: server,
+    error,
+    refetch,
+  } = useQuery({
     queryKey: SERVER_KEY,
-    queryFn: readServer,
+    // After the end of a login the console stays, below the login page.
+    queryFn: async () => (await readServer()) ?? (hasLoginEnded.get() ? queryClient.getQueryData<Server>(SERVER_KEY) : null) ?? null,
     meta: { refresh: 'events' },
-    refetchInterval: ({ state }) => (state.error === null ? false : POLL_MS),
+    // A login by SSO in a different tab leaves no sign in this one.
+    refetchInterval: ({ state }) => (state.error === null && !hasEnded ? false : POLL_MS),
   });
-  useEffect(() => {
-    if (server !== null) return;
-    closeDialog();
-    queryClient.removeQueries({ predicate: ({ queryKey }) => queryKey[0] !== SERVER_KEY[0] && queryKey[0] !== 'login' });
-  }, [server]);
+  useEffect(() => loginProof.watch(() => void refetch()), [refetch]);
   if (server === undefined) return <Waiting error={error} />;
   return server === null ? <LoginPage /> : <WithSession server={server} />;
 }
@@ -73,10 +64,12 @@ function WithSession({ server }: { readonly server: Server }): ReactNode {
     () => self.data && listed.data && rights.data && { server, self: self.data, project, projects, entitlements: rights.data },
     [server, self.data, listed.data, project, projects, rights.data],
   );
-  if (session === undefined) return <Waiting error={self.error ?? listed.error ?? rights.error} />;
+  const [hasEnded, user] = [useCell(hasLoginEnded), self.data?.id];
+  useEffect(() => void (user !== undefined && claimPage(user)), [user]);
+  if (session === undefined) return hasEnded ? <LoginPage /> : <Waiting error={self.error ?? listed.error ?? rights.error} />;
   return (
     <SessionContext value={session}>
-      <Live session={session} />
+      {hasEnded ? <LoginAgain user={session.self.id} /> : <Live session={session} />}
       <Shell />
     </SessionContext>
   );
@@ -85,12 +78,17 @@ function WithSession({ server }: { readonly server: Server }): ReactNode {
 function Live({ session: { project, entitlements } }: { readonly session: Session }): null {
   const scope = entitlements['server']?.includes('can_view_sensitive') ? undefined : project;
   const hasEvents = entitlements['project']?.includes('can_view_events') === true;
+  const isLive = !useCell(areEventsBlocked) && hasEvents;
   useEffect(() => followEvents(scope), [scope]);
   useEffect(() => {
-    if (hasEvents) return undefined;
+    const timer = setTimeout(() => void prefetchScripts(), PREFETCH_DELAY_MS);
+    return () => clearTimeout(timer);
+  }, []);
+  useEffect(() => {
+    if (isLive) return undefined;
     const timer = setInterval(() => void (document.hidden || Promise.all([refreshQueries('events'), reloadAllSummaries()])), POLL_MS);
     return () => clearInterval(timer);
-  }, [hasEvents]);
+  }, [isLive]);
   return null;
 }
 

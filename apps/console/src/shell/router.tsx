@@ -14,6 +14,7 @@ import { routes as replication } from '../pages/replication/routes.js';
 import { routes as settings } from '../pages/settings/routes.js';
 import { routes as setup } from '../pages/setup/routes.js';
 import { routes as storage } from '../pages/storage/routes.js';
+import { componentScript } from '../ui/lazy.js';
 import { Loading } from '../ui/notice.js';
 import { Broken, NotFound } from './failures.js';
 import { Gate } from './gate.js';
@@ -46,10 +47,7 @@ const pages = PAGES.map(({ path, load }) =>
   createRoute({
     getParentRoute: () => root,
     path,
-    component: lazyRouteComponent(async () => {
-      const Component = await load();
-      return { default: () => <Component /> };
-    }),
+    component: lazyRouteComponent(componentScript(load)),
     // A page starts afresh for another object or project, so that no draft or selection is applied to the wrong one.
     remountDeps: ({ params, search }: { params: object; search: Record<string, unknown> }) => [
       { ...params, tab: '' },

@@ -1,14 +1,16 @@
 import { Outlet } from '@tanstack/react-router';
 import { ChevronDown, LogOut, Menu as MenuIcon, Monitor, Moon, Search, Sun, UserRound, X } from 'lucide-react';
-import { lazy, type ReactNode, Suspense, useEffect, useState } from 'react';
+import { type ReactNode, Suspense, useEffect, useState } from 'react';
 import { useCell } from '../api/cell.js';
 import { useNavigate, usePathname } from '../api/location.js';
+import { hasLoginEnded } from '../api/login.js';
 import { dismiss, notifications, notify } from '../api/notifications.js';
 import { useSession } from '../api/session.js';
 import { canLogOut, logOut } from '../pages/login/log-out.js';
 import { messageOf } from '../text/format.js';
 import { Button } from '../ui/button.js';
 import { closeDialog, DialogHost } from '../ui/dialog.js';
+import { lazyComponent } from '../ui/lazy.js';
 import { Link, ManualLink } from '../ui/link.js';
 import logo from '../ui/logo.svg';
 import { Menu } from '../ui/menu.js';
@@ -16,8 +18,9 @@ import { Notice } from '../ui/notice.js';
 import { chooseTheme, theme } from '../ui/theme.js';
 import { ConnectionBanner } from './connection-banner.js';
 import { useNavigation } from './navigation.js';
+import { Tray } from './tray.js';
 
-const Palette = lazy(async () => ({ default: (await import('./palette.js')).Palette }));
+const Palette = lazyComponent(async () => (await import('./palette.js')).Palette);
 
 /** The frame around every page. */
 export function Shell(): ReactNode {
@@ -33,7 +36,7 @@ export function Shell(): ReactNode {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       // A terminal takes Ctrl+K for itself.
-      if (event.key !== 'k' || !(event.ctrlKey || event.metaKey) || event.defaultPrevented) return;
+      if (event.key !== 'k' || !(event.ctrlKey || event.metaKey) || event.defaultPrevented || hasLoginEnded.get()) return;
       event.preventDefault();
       setSearching(true);
     };
@@ -75,6 +78,7 @@ export function Shell(): ReactNode {
         <ConnectionBanner />
         <Outlet />
       </main>
+      <Tray />
       <DialogHost />
       <Suspense>{isSearching && <Palette onClose={() => setSearching(false)} />}</Suspense>
       <Notifications />

@@ -1,5 +1,6 @@
 import { Cell } from '../api/cell.js';
 import { refreshQueries } from '../api/queries.js';
+import { askBeforeUnload } from '../api/unload.js';
 import { messageOf } from '../text/format.js';
 
 export interface TaskContext {
@@ -39,6 +40,8 @@ export const tasks = new Cell<readonly Task[]>([]);
 let lastId = 0;
 
 export const isActive = ({ state }: Task): boolean => state === 'running' || state === 'cancelling';
+
+askBeforeUnload(() => tasks.get().some(isActive));
 
 export const dismissTask = (id: number): void => tasks.set(tasks.get().filter((task) => task.id !== id));
 

@@ -1,26 +1,36 @@
 import { useBlocker } from '@tanstack/react-router';
 import { X } from 'lucide-react';
-import { type FormEvent, Fragment, type ReactElement, type ReactNode, useState } from 'react';
+import { type FormEvent, type ReactElement, type ReactNode, useState } from 'react';
 import { Dialog as AriaDialog, Heading, Modal, ModalOverlay } from 'react-aria-components';
 import { Cell, useCell } from '../api/cell.js';
+import { NavigationContext, type NavigationScope } from '../api/location.js';
 import { type Progress, useAction } from '../api/requests.js';
+import { startMovable } from '../tray/hand-over.js';
 import { Button } from './button.js';
 import { EqualCommand } from './command.js';
 import { TextField } from './fields.js';
 import { Notice, Problem } from './notice.js';
 
-const shown = new Cell<{ readonly id: number; readonly dialog: ReactElement } | undefined>(undefined);
+const shown = new Cell<{ readonly id: number; readonly dialog: ReactElement; readonly scope: NavigationScope } | undefined>(undefined);
 let lastId = 0;
 
 const DISCARD = 'Discard your changes?';
+/** Work often closes its own dialog as its last step, by opening a page or the next dialog. */
+const HAND_OVER_MS = 200;
 
 /** Shows a dialog instead of the current one: `openDialog(<RenameInstance … />)`. */
-export const openDialog = (dialog: ReactElement): void => shown.set({ id: ++lastId, dialog });
+export const openDialog = (dialog: ReactElement): void => shown.set({ id: ++lastId, dialog, scope: {} });
 export const closeDialog = (): void => shown.set(undefined);
 
 export function DialogHost(): ReactNode {
   const current = useCell(shown);
-  return current && <Fragment key={current.id}>{current.dialog}</Fragment>;
+  return (
+    current && (
+      <NavigationContext key={current.id} value={current.scope}>
+        {current.dialog}
+      </NavigationContext>
+    )
+  );
 }
 
 interface DialogProps {
@@ -67,7 +77,7 @@ export interface FormDialogProps extends DialogProps {
   readonly submitLabel: string;
   /** The equal `incus` command lines. */
   readonly command: string | readonly string[];
-  /** Its error is shown in the dialog. On success the dialog closes, unless this opened another one. */
+  /** Its error is shown in the dialog. On success the dialog closes, unless this opened another one. If the user hides it, the tray shows the work. */
   readonly onSubmit: (onProgress: Progress) => Promise<unknown>;
   readonly isDanger?: boolean;
   /** Besides what the browser checks by `required` and `pattern`. */
@@ -90,7 +100,13 @@ export function FormDialog({
   const action = useAction(async () => {
     const own = shown.get();
     setProgress('');
-    await onSubmit(setProgress);
+    const { ended, handOver } = startMovable(frame.title, own?.scope ?? {}, onSubmit, setProgress);
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const unsubscribe = shown.subscribe(() => (timer ??= setTimeout(handOver, HAND_OVER_MS)));
+    await ended.finally(() => {
+      unsubscribe();
+      clearTimeout(timer);
+    });
     if (shown.get() === own) closeDialog();
   });
   useBlocker({ disabled: !hasUnsavedText, shouldBlockFn: () => !confirm(DISCARD) });

@@ -4,7 +4,7 @@ import type { EndedOperation, Operation } from '@incus/api/server/operation.js';
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import { appendQuery, type Query } from '@incus/client/calls.js';
 import { FetchClient } from '@incus/client/fetch-client.js';
-import { loginHeaders } from '../../api/client.js';
+import { loginHeaders } from '../../api/login.js';
 import { useApi } from '../../api/queries.js';
 import { progressOf } from '../../api/requests.js';
 import { entityOf } from '../../text/entities.js';

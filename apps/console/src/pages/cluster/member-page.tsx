@@ -1,5 +1,5 @@
 import { Box, Pencil } from 'lucide-react';
-import { lazy, type ReactNode, Suspense } from 'react';
+import { type ReactNode, Suspense } from 'react';
 import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import { path } from '@incus/client/calls.js';
 import { useInstanceSummaries } from '../../api/instance-summaries.js';
@@ -12,6 +12,7 @@ import { isSilent } from '../../text/members.js';
 import { readableMessage } from '../../text/members.js';
 import { Button } from '../../ui/button.js';
 import { openDialog, RenameDialog } from '../../ui/dialog.js';
+import { lazyComponent } from '../../ui/lazy.js';
 import { Menu } from '../../ui/menu.js';
 import { Empty, Loaded, Loading, Notice } from '../../ui/notice.js';
 import { Card, Page, Tabs } from '../../ui/page.js';
@@ -22,7 +23,7 @@ import { InstanceRows } from './instance-rows.js';
 import { maintenanceOf, removalOf, restoreOf } from './member-actions.js';
 import { HostStatus } from './members-table.js';
 
-const MemberConfiguration = lazy(async () => ({ default: (await import('./member-configuration.js')).MemberConfiguration }));
+const MemberConfiguration = lazyComponent(async () => (await import('./member-configuration.js')).MemberConfiguration);
 
 const PARENT = { title: 'Cluster', to: '/cluster' };
 const TABS = [

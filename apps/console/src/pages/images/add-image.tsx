@@ -1,10 +1,10 @@
 import { type ReactNode, useState } from 'react';
 import type { Operation } from '@incus/api/server/operation.js';
 import { path } from '@incus/client/calls.js';
-import { useNavigate } from '../../api/location.js';
 import { request, upload } from '../../api/requests.js';
 import { useProjectUrl, useSession } from '../../api/session.js';
 import { flag, incus, projectFlag } from '../../text/commands.js';
+import { startTask } from '../../tray/tasks.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { Checkbox, FileField, Segments, TextField } from '../../ui/fields.js';
 import type { ImageChoice } from '../instances/create/draft.js';
@@ -23,7 +23,7 @@ const AliasField = (props: { readonly value: string; readonly onChange: (alias: 
 
 export function DownloadImage(): ReactNode {
   const { project } = useSession();
-  const [inProject, navigate] = [useProjectUrl(), useNavigate()];
+  const inProject = useProjectUrl();
   const [type, setType] = useState('container');
   const [image, setImage] = useState<ImageChoice>();
   const [typed, setAlias] = useState('');
@@ -45,7 +45,13 @@ export function DownloadImage(): ReactNode {
         [type !== 'container' && '--vm', flag('alias', alias), isUpdated && '--auto-update'],
         project !== 'default' && flag('target-project', project),
       )}
-      onSubmit={async (onProgress) => navigate(pageOf(await request<Operation>('POST', inProject('/1.0/images'), body, { onProgress })))}
+      onSubmit={async () =>
+        void startTask({
+          title: `Download ${image?.reference ?? 'an image'}`,
+          run: async ({ progress, signal, setLink }) =>
+            setLink(pageOf(await request<Operation>('POST', inProject('/1.0/images'), body, { onProgress: progress, signal }))),
+        })
+      }
     >
       <Segments
         label="Type"
@@ -74,7 +80,7 @@ async function splitImage(metadata: File, root: File): Promise<Blob> {
 
 export function UploadImage(): ReactNode {
   const { project } = useSession();
-  const [inProject, navigate] = [useProjectUrl(), useNavigate()];
+  const inProject = useProjectUrl();
   const [file, setFile] = useState<File>();
   const [root, setRoot] = useState<File>();
   const [typed, setAlias] = useState('');
@@ -85,7 +91,7 @@ export function UploadImage(): ReactNode {
       submitLabel="Upload"
       isIncomplete={file === undefined}
       command={incus('image', 'import', file?.name ?? 'FILE', root?.name, flag('alias', alias), projectFlag(project))}
-      onSubmit={async (onProgress) => {
+      onSubmit={async () => {
         if (file === undefined) return;
         const body = root === undefined ? file : await splitImage(file, root);
         const headers = {
@@ -94,7 +100,11 @@ export function UploadImage(): ReactNode {
           // Headers take no letters beyond Latin-1.
           'x-incus-filename': file.name.replace(/[^\x20-\x7e]/g, '_'),
         };
-        navigate(pageOf(await upload(inProject('/1.0/images'), body, { headers, onProgress })));
+        void startTask({
+          title: `Upload ${file.name}`,
+          run: async ({ progress, signal, setLink }) =>
+            setLink(pageOf(await upload(inProject('/1.0/images'), body, { headers, onProgress: progress, signal }))),
+        });
       }}
     >
       <FileField

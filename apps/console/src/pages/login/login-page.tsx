@@ -4,15 +4,15 @@ import { Building2, Fingerprint } from 'lucide-react';
 import { type ReactNode, useEffect, useState } from 'react';
 import type { AuthLoginPost, AuthLoginProof, AuthMethods } from '@incus/api/access/auth-login.js';
 import { FetchClient } from '@incus/client/fetch-client.js';
-import { loginProof } from '../../api/client.js';
 import { BASE } from '../../api/location.js';
-import { queryClient } from '../../api/queries.js';
+import { loginProof } from '../../api/login.js';
+import { queryClient, SERVER_KEY } from '../../api/queries.js';
 import { Button } from '../../ui/button.js';
 import { CodeBlock } from '../../ui/command.js';
 import { TextField } from '../../ui/fields.js';
 import { ManualLink } from '../../ui/link.js';
 import logo from '../../ui/logo.svg';
-import { Loading, Problem } from '../../ui/notice.js';
+import { Loading, Notice, Problem } from '../../ui/notice.js';
 import { logOut } from './log-out.js';
 
 /** Sends no proof: that of an ended login would get these requests refused. */
@@ -21,7 +21,7 @@ const anonymous = new FetchClient();
 async function logIn(body: AuthLoginPost): Promise<void> {
   const { envelope } = await anonymous.call<AuthLoginProof>('POST', '/1.0/x-auth/login', { body });
   loginProof.set(envelope.metadata.proof);
-  await queryClient.resetQueries();
+  await queryClient.refetchQueries({ queryKey: SERVER_KEY });
 }
 
 async function logInByPasskey(): Promise<void> {
@@ -63,7 +63,14 @@ export function LinkLogin(): ReactNode {
   return error === null ? <Loading /> : <LoginPage problem={error} onLoggedIn={() => history.replace(`${BASE}/`)} />;
 }
 
-export function LoginPage({ problem, onLoggedIn }: { readonly problem?: Error; readonly onLoggedIn?: () => void }): ReactNode {
+interface LoginPageProps {
+  readonly problem?: Error;
+  readonly onLoggedIn?: () => void;
+  /** The user whose login has ended, and whose work is still in the page. */
+  readonly formerUser?: string;
+}
+
+export function LoginPage({ problem, onLoggedIn, formerUser }: LoginPageProps): ReactNode {
   const methods = useQuery({
     queryKey: ['login'],
     queryFn: async () => (await anonymous.get<AuthMethods>('/1.0/x-auth/methods')).value,
@@ -73,10 +80,15 @@ export function LoginPage({ problem, onLoggedIn }: { readonly problem?: Error; r
   const hasPasskey = methods?.passkey === true && 'PublicKeyCredential' in window;
   return (
     <LoginFrame title="Log in to Incus">
+      {formerUser !== undefined && (
+        <Notice>
+          Your login has ended. Log in again as <strong>{formerUser}</strong>, here or in a new tab, to continue where you were.
+        </Notice>
+      )}
       <Problem error={error ?? problem} />
       {problem && loginProof.get() !== undefined && <a href={`${BASE}/`}>Continue with the login that this browser has</a>}
       {methods?.oidc && (
-        <a className="button primary" href="/oidc/login">
+        <a className="button primary" href="/oidc/login" target={formerUser === undefined ? undefined : '_blank'}>
           <Building2 aria-hidden />
           Log in with SSO
         </a>

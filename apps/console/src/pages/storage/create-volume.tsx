@@ -3,6 +3,7 @@ import { useNavigate } from '../../api/location.js';
 import { request, upload } from '../../api/requests.js';
 import { useSession } from '../../api/session.js';
 import { assignments, flag, incus, withoutEmpty } from '../../text/commands.js';
+import { startTask } from '../../tray/tasks.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { FileField, Select, TextField } from '../../ui/fields.js';
 import { isoNameOf } from '../../text/format.js';
@@ -66,7 +67,6 @@ export function CreateVolume({ pool }: { readonly pool: Pool }): ReactNode {
 const utf8Header = (text: string): string => String.fromCharCode(...new TextEncoder().encode(text));
 
 export function UploadVolume({ pool }: { readonly pool: Pool }): ReactNode {
-  const navigate = useNavigate();
   const [file, setFile] = useState<File>();
   const [typed, setName] = useState('');
   const suggested = file === undefined ? '' : isoNameOf(file.name.replace(/\.\w+$/, ''));
@@ -78,10 +78,14 @@ export function UploadVolume({ pool }: { readonly pool: Pool }): ReactNode {
       submitLabel="Upload"
       isIncomplete={file === undefined}
       command={incus('storage', 'volume', 'import', pool.name, file?.name ?? 'FILE', volume.name, flag('type', type), placeFlags(volume))}
-      onSubmit={async (onProgress) => {
+      onSubmit={async () => {
         if (file === undefined) return;
-        await upload(volumesUrl(volume), file, { headers: { 'x-incus-name': utf8Header(volume.name), 'x-incus-type': type }, onProgress });
-        navigate(volumePage(volume));
+        const headers = { 'x-incus-name': utf8Header(volume.name), 'x-incus-type': type };
+        void startTask({
+          title: `Upload ${file.name}`,
+          link: volumePage(volume),
+          run: ({ progress, signal }) => upload(volumesUrl(volume), file, { headers, onProgress: progress, signal }),
+        });
       }}
     >
       <FileField

@@ -1,10 +1,14 @@
 import { type ReactNode, useState } from 'react';
 import type { Instance } from '@incus/api/instances/instance.js';
-import { type Progress, request, upload } from '../../../api/requests.js';
+import { appendQuery } from '@incus/client/calls.js';
+import { request, upload } from '../../../api/requests.js';
+import { useSession } from '../../../api/session.js';
 import { incus, projectFlag } from '../../../text/commands.js';
+import { startTask } from '../../../tray/tasks.js';
 import { ConfirmDialog, FormDialog } from '../../../ui/dialog.js';
 import { FileField, TextArea, TextField } from '../../../ui/fields.js';
 import { Notice } from '../../../ui/notice.js';
+import { instancePage } from '../power.js';
 import { baseOf, fileUrl, joined, openPath } from './guest-files.js';
 import { editableText } from './read-text.js';
 
@@ -20,8 +24,17 @@ export function UploadFile({ instance, path, existing }: At & { readonly existin
   const [file, setFile] = useState<File>();
   const target = { instance, path: joined(path, file?.name ?? '') };
   const replaces = file !== undefined && existing.includes(file.name);
-  const send = async (onProgress: Progress): Promise<unknown> =>
-    file && upload(fileUrl(instance, target.path), file, { headers: replaces ? {} : { 'x-incus-mode': '0644' }, onProgress });
+  // Not during the upgrade of a cluster from a release without it.
+  const isAtomic = useSession().server.api_extensions.includes('x_file_replace');
+  const headers = { 'x-incus-mode': '0644', ...(isAtomic && { 'x-incus-write': 'x-replace' }) };
+  const send = async (): Promise<void> => {
+    if (file === undefined) return;
+    void startTask({
+      title: `Upload ${file.name} to ${instance.name}`,
+      link: appendQuery(instancePage(instance, 'files'), { path }),
+      run: ({ progress, signal }) => upload(fileUrl(instance, target.path), file, { headers, onProgress: progress, signal }),
+    });
+  };
   return (
     <FormDialog
       title={`Upload to ${path}`}
@@ -31,7 +44,12 @@ export function UploadFile({ instance, path, existing }: At & { readonly existin
       onSubmit={send}
     >
       <FileField label="File" required onChange={setFile} />
-      {replaces && <Notice tone="warning">You will lose the current content of {target.path}.</Notice>}
+      {replaces && (
+        <Notice tone="warning">
+          You will lose the current content of {target.path}
+          {isAtomic ? ' when the upload is complete' : ', even if the upload fails'}.
+        </Notice>
+      )}
     </FormDialog>
   );
 }

@@ -1,5 +1,5 @@
 import { Copy, Disc3, MoveRight, Pencil, SquareTerminal, Trash2 } from 'lucide-react';
-import { lazy, type ReactNode, Suspense, useState } from 'react';
+import { type ReactNode, Suspense, useState } from 'react';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { useNavigate, usePathParameters } from '../../../api/location.js';
 import { useApi } from '../../../api/queries.js';
@@ -9,6 +9,7 @@ import { incus, projectFlag } from '../../../text/commands.js';
 import { typeName } from '../../../text/format.js';
 import { Button, ButtonLink } from '../../../ui/button.js';
 import { openDialog, RenameDialog } from '../../../ui/dialog.js';
+import { lazyComponent } from '../../../ui/lazy.js';
 import { Menu } from '../../../ui/menu.js';
 import { Empty, Loaded, Loading, Problem } from '../../../ui/notice.js';
 import { Card, Page, Tabs } from '../../../ui/page.js';
@@ -18,24 +19,34 @@ import { ConfirmDelete, ConfirmPower, needsConfirmation } from '../confirmations
 import { instancePage, instanceUrl, isRunning, POWER, power, type PowerAction } from '../power.js';
 import { FilesTab } from './files-tab.js';
 import { LogsTab } from './logs-tab.js';
+import { LostNotice, NeedsMember, useIsLost } from './lost-member.js';
 import { OverviewTab } from './overview-tab.js';
 import { SnapshotsTab } from './snapshots-tab.js';
 import type { TabProps } from './tab.js';
 import { CopyInstance, MoveInstance, PublishInstance } from './transfer-dialogs.js';
 import { shownStatus } from '../health.js';
+import './instance-page.css';
 
-const ConfigurationTab = lazy(async () => ({ default: (await import('./configuration-tab.js')).ConfigurationTab }));
-const HardwareTab = lazy(async () => ({ default: (await import('./hardware-tab.js')).HardwareTab }));
-const BackupsTab = lazy(async () => ({ default: (await import('./backups-tab.js')).BackupsTab }));
-const ReplicationTab = lazy(async () => ({ default: (await import('../../replication/instance-replication.js')).ReplicationTab }));
-const TerminalTab = lazy(async () => ({ default: (await import('./terminal-tab.js')).TerminalTab }));
-const ScreenTab = lazy(async () => ({ default: (await import('./screen-tab.js')).ScreenTab }));
+const ConfigurationTab = lazyComponent(async () => (await import('./configuration-tab.js')).ConfigurationTab);
+const HardwareTab = lazyComponent(async () => (await import('./hardware-tab.js')).HardwareTab);
+const BackupsTab = lazyComponent(async () => (await import('./backups-tab.js')).BackupsTab);
+const ReplicationTab = lazyComponent(async () => (await import('../../replication/instance-replication.js')).ReplicationTab);
+const TerminalTab = lazyComponent(async () => (await import('./terminal-tab.js')).TerminalTab);
+const ScreenTab = lazyComponent(async () => (await import('./screen-tab.js')).ScreenTab);
 
 const PARENT = { title: 'Instances', to: '/instances' };
 
+/** Any member can answer for the other tabs. */
+const NEED_MEMBER = ['terminal', 'screen', 'files', 'logs'];
+
 const tabsOf = ({ type }: Instance, may: May, canReplicate: boolean) => [
   { id: '', title: 'Overview', Content: OverviewTab },
-  { id: 'terminal', title: 'Terminal', isHidden: !may('instance', 'can_exec') && !may('instance', 'can_access_console') },
+  {
+    id: 'terminal',
+    title: 'Terminal',
+    Content: TerminalTab,
+    isHidden: !may('instance', 'can_exec') && !may('instance', 'can_access_console'),
+  },
   { id: 'screen', title: 'Screen', Content: ScreenTab, isHidden: type !== 'virtual-machine' || !may('instance', 'can_access_console') },
   { id: 'devices', title: 'Hardware', Content: HardwareTab },
   { id: 'configuration', title: 'Configuration', Content: ConfigurationTab },
@@ -62,9 +73,8 @@ export function InstancePage(): ReactNode {
 function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): ReactNode {
   const tabs = tabsOf(instance, may, hasReplication(useSession().server));
   const current = tabs.find(({ id, isHidden }) => id === tab && !isHidden);
-  // A shell lives on while the user looks at other tabs.
-  const [hasTerminal, setHasTerminal] = useState(false);
-  if (current?.id === 'terminal' && !hasTerminal) setHasTerminal(true);
+  const isLost = useIsLost(instance);
+  const Content = isLost && NEED_MEMBER.includes(tab) ? NeedsMember : current?.Content;
   const [pending, setPending] = useState<PowerAction>();
   const action = useAction((kind: PowerAction) => power(instance, kind));
   const run = (kind: PowerAction): void => {
@@ -114,17 +124,15 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
           </Button>
         }
       />
+      {isLost && <LostNotice instance={instance} may={may} />}
       <Tabs base={instancePage(instance)} current={tab} tabs={tabs} />
       <Suspense fallback={<Loading />}>
-        {current?.Content && <current.Content instance={instance} may={may} />}
+        {Content && <Content instance={instance} may={may} />}
         {current === undefined && (
           <Card>
             <Empty title="This page is not available for this instance, or with your role" />
           </Card>
         )}
-      </Suspense>
-      <Suspense fallback={<Loading />}>
-        {hasTerminal && <TerminalTab instance={instance} may={may} isHidden={tab !== 'terminal'} />}
       </Suspense>
     </Page>
   );

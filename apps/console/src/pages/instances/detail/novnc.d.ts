@@ -6,6 +6,6 @@ declare module '@novnc/novnc' {
     background: string;
     focus(): void;
     disconnect(): void;
-    sendCtrlAltDel(): void;
+    sendKey(keysym: number, code: string, isDown: boolean): void;
   }
 }

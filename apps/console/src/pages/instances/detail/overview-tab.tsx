@@ -16,13 +16,14 @@ import { Table } from '../../../ui/table.js';
 import { Facts, None, Time } from '../../../ui/values.js';
 import { instanceUrl, isRunning } from '../power.js';
 import { HealthCard } from './health-card.js';
+import { useIsLost } from './lost-member.js';
 import { NotesCard } from './notes-card.js';
 import { limitsOf, type TabProps } from './tab.js';
 
 export function OverviewTab({ instance, may }: TabProps): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const { name, project, location, expanded_config: config = {}, expanded_devices: devices = {} } = instance;
-  const { data: state, error } = useApi<InstanceState>(instanceUrl(instance, '/state'), {
+  const { data: state, error } = useApi<InstanceState>(useIsLost(instance) ? undefined : instanceUrl(instance, '/state'), {
     everyMs: instance.status === 'Stopped' ? undefined : 3000,
   });
   const live = isRunning(instance) ? state : undefined;

@@ -21,6 +21,19 @@ export async function readStart(response: Response): Promise<ReadText> {
   return { bytes: new Uint8Array(await new Blob(chunks).slice(0, TEXT_BYTES_MAX).arrayBuffer()), isCut: size > TEXT_BYTES_MAX };
 }
 
+/** Reads a whole reply, and keeps its end. */
+export async function readEnd(response: Response): Promise<ReadText> {
+  const reader = response.body?.getReader();
+  const chunks: Uint8Array<ArrayBuffer>[] = [];
+  let size = 0;
+  for (let read = await reader?.read(); read?.done === false; read = await reader?.read()) {
+    chunks.push(read.value);
+    size += read.value.length;
+    while (size - chunks[0]!.length > TEXT_BYTES_MAX) size -= chunks.shift()!.length;
+  }
+  return { bytes: new Uint8Array(await new Blob(chunks).slice(-TEXT_BYTES_MAX).arrayBuffer()), isCut: size > TEXT_BYTES_MAX };
+}
+
 /** @returns Undefined unless saving the text again would give the same bytes. A text area would change carriage returns. */
 export function editableText({ bytes, isCut }: ReadText): string | undefined {
   if (isCut || bytes.includes(0) || bytes.includes(13)) return undefined;
@@ -32,5 +45,7 @@ export function editableText({ bytes, isCut }: ReadText): string | undefined {
 }
 
 /** Without the escape sequences and control characters of a terminal. */
-export const plainText = (bytes: Uint8Array): string =>
-  new TextDecoder().decode(bytes).replace(/\x1b(\[[0-?]*[ -/]*[@-~]|[()][0-~]|[0-~])|[\x00-\x08\x0b-\x1f\x7f]/g, '');
+export const withoutEscapes = (text: string): string =>
+  text.replace(/\x1b(\[[0-?]*[ -/]*[@-~]|[()][0-~]|[0-~])|[\x00-\x08\x0b-\x1f\x7f]/g, '');
+
+export const plainText = (bytes: Uint8Array): string => withoutEscapes(new TextDecoder().decode(bytes));

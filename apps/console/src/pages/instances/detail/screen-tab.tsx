@@ -1,51 +1,75 @@
 import RFB from '@novnc/novnc';
-import { Keyboard } from 'lucide-react';
-import { type ReactNode, useMemo, useRef, useState } from 'react';
+import { ClipboardPaste, Keyboard } from 'lucide-react';
+import { type ReactNode, useEffect, useRef, useState } from 'react';
+import type { Instance } from '@incus/api/instances/instance.js';
 import { client } from '../../../api/client.js';
 import { Button } from '../../../ui/button.js';
-import { instanceUrl, isRunning } from '../power.js';
-import { type Connect, startSession, useGuestSession } from './guest-session.js';
-import { SessionFrame } from './session-frame.js';
+import { instanceUrl } from '../power.js';
+import { type Connect, GuestConnection } from './guest-connection.js';
+import { startSession } from './guest-session.js';
+import { CTRL_ALT_DEL } from './keystrokes.js';
+import { PasteText, press, SpecialKeys } from './screen-keys.js';
+import { hasSessions, NotRunning, SessionFrame } from './session-frame.js';
 import type { TabProps } from './tab.js';
 
 /** The graphical console of a VM, by VNC. */
-export function ScreenTab({ instance }: TabProps): ReactNode {
-  const [element, setElement] = useState<HTMLElement | null>(null);
-  const screen = useRef<RFB>(undefined);
-  const url = instanceUrl(instance, '/console');
-  const connect = useMemo((): Connect | undefined => {
-    if (element === null) return undefined;
-    return async ({ force, signal, onConnected }) => {
-      const { operation, control, openData } = await startSession(url, { type: 'x-vnc', force }, signal);
-      const connection = Object.assign(new RFB(element, openData()), { scaleViewport: true, background: 'transparent' });
-      screen.current = connection;
-      connection.addEventListener('connect', () => {
+export const ScreenTab = ({ instance }: TabProps): ReactNode => (hasSessions(instance) ? <Screen instance={instance} /> : <NotRunning />);
+
+function Screen({ instance }: { readonly instance: Instance }): ReactNode {
+  const element = useRef<HTMLDivElement>(null);
+  const [screen, setScreen] = useState<RFB>();
+  const [panel, setPanel] = useState<'keys' | 'paste'>();
+  const [connection] = useState(() => {
+    const connect: Connect = async ({ force, signal, onConnected }) => {
+      const { operation, control, openData } = await startSession(instanceUrl(instance, '/console'), { type: 'x-vnc', force }, signal);
+      const opened = Object.assign(new RFB(element.current!, openData()), { scaleViewport: true, background: 'transparent' });
+      opened.addEventListener('connect', () => {
         onConnected();
-        connection.focus();
+        setScreen(opened);
+        // After a reconnection the user may be typing elsewhere.
+        if (!document.activeElement?.matches('input, textarea')) opened.focus();
       });
-      await new Promise((resolve) => connection.addEventListener('disconnect', resolve));
+      await new Promise((resolve) => opened.addEventListener('disconnect', resolve));
+      setScreen((current) => (current === opened ? undefined : current));
       control.close(1000);
       await client.wait(operation, { signal });
     };
-  }, [element, url]);
-  const session = useGuestSession(connect);
+    return new GuestConnection(connect, instance);
+  });
+  useEffect(() => {
+    connection.start();
+    return () => connection.stop();
+  }, [connection]);
+  const toggle = (name: typeof panel) => ({
+    disabled: screen === undefined,
+    'aria-expanded': panel === name,
+    onClick: () => setPanel(panel === name ? undefined : name),
+  });
   const tools = (
     <>
       <span className="hint minor">Shift+Esc leaves the screen</span>
-      <Button isSmall icon={Keyboard} disabled={session.state.phase !== 'connected'} onClick={() => screen.current?.sendCtrlAltDel()}>
+      <Button isSmall icon={ClipboardPaste} {...toggle('paste')}>
+        Paste text
+      </Button>
+      <Button isSmall icon={Keyboard} {...toggle('keys')}>
+        Special keys
+      </Button>
+      <Button isSmall disabled={screen === undefined} onClick={() => screen && (press(screen, CTRL_ALT_DEL), screen.focus())}>
         Ctrl+Alt+Del
       </Button>
     </>
   );
   return (
-    <SessionFrame title="Screen" runs={isRunning(instance) || instance.status === 'Frozen'} tools={tools} {...session}>
+    <SessionFrame title="Screen" connection={connection} onReconnect={(force) => connection.start(force)} tools={tools}>
+      {screen && panel === 'keys' && <SpecialKeys screen={screen} />}
+      {screen && panel === 'paste' && <PasteText screen={screen} onTyped={() => (setPanel(undefined), screen.focus())} />}
       <div
-        ref={setElement}
+        ref={element}
         className="screen-frame"
         tabIndex={0}
         role="application"
         aria-label={`Screen of ${instance.name}`}
-        onFocus={(event) => event.target === element && screen.current?.focus()}
+        onFocus={(event) => event.target === element.current && screen?.focus()}
         onKeyDownCapture={(event) => {
           if (event.key !== 'Escape' || !event.shiftKey) return;
           event.stopPropagation();
