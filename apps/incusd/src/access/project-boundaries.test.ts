@@ -65,6 +65,15 @@ test('the additional disks of an OVA become no volumes of the default project fo
   expect(await slice.ok('GET', VOLUMES)).toContain(`${VOLUMES}/vm-disk2`);
 });
 
+test('a list of all projects shows a tenant only the networks that one of its projects may use', async () => {
+  for (const name of ['offered', 'hidden'])
+    await slice.ok('POST', '/1.0/networks', { name, config: { 'ipv4.address': 'none', 'ipv6.address': 'none' } });
+  await slice.ok('POST', '/1.0/projects', { name: 'narrow', config: { restricted: 'true', 'restricted.networks.access': 'offered' } });
+  const tenant = await tenantOf('lists', 'narrow');
+  for (const query of ['project=narrow', 'all-projects=true'])
+    expect((await tenant.ask('GET', `/1.0/networks?recursion=1&${query}`)).metadata).toMatchObject([{ name: 'offered' }]);
+});
+
 test('a tenant moves no volume into the default project through a project that inherits from it', async () => {
   const tenant = await tenantOf('moves', 'own', 'inherits');
   expect(await tenant.errorOf('POST', `${VOLUMES}?project=own`, { name: 'moved' })).toBe('');

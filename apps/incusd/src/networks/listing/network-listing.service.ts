@@ -2,12 +2,13 @@ import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
 import type { Network, NetworkState } from '@incus/api/networks/network.js';
 import { findNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { HostInterface } from '@incus/drivers/network/links/host-interfaces.js';
 import { interfaceState } from '@incus/drivers/network/links/interface-state.js';
-import { may } from '../../access/authorizer.js';
+import { authorizerOf, may } from '../../access/authorizer.js';
 import { type Caller, DEFAULT_PROJECT } from '../../access/caller.js';
-import { listed } from '../../access/rights.js';
+import { listed, sees } from '../../access/rights.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { networkAllowed, type NetworkScope, scopeOf } from '../core/network-access.js';
@@ -16,6 +17,26 @@ import { NetworkAvailability } from '../state/network-availability.js';
 import { asWhole, renderInterface, renderNetwork } from './network-render.js';
 import { NetworkUsers } from './network-users.js';
 import { UnmanagedInterfaces } from './unmanaged-interfaces.js';
+
+interface Listed {
+  readonly networks: Readonly<Record<'shown' | 'ofDefault', readonly NetworkRecord[]>>;
+  /** Undefined in a project with networks of its own. */
+  readonly isInterfaceShown: ((name: string) => boolean) | undefined;
+}
+
+/** Applies the restrictions of the request's project. Over all projects, one of the caller's own must allow the network. */
+function allowedTo(
+  view: View,
+  caller: Caller,
+  { requested }: NetworkScope,
+): (project: string, name: string, isManaged: boolean) => boolean {
+  const { projects } = authorizerOf(caller);
+  if (!caller.allProjects || projects === undefined) return (_project, name, isManaged) => networkAllowed(requested, name, isManaged);
+  const own = listProjects(view).filter(({ name }) => projects.has(name));
+  return (project, name, isManaged) =>
+    (!projects.has(project) && sees(caller, 'network', project, name)) ||
+    own.some((one) => effectiveProjectOf(one, 'networks') === project && networkAllowed(one, name, isManaged));
+}
 
 /** Shows managed networks and, in the default project, the host's own interfaces. */
 @Injectable()
@@ -30,25 +51,19 @@ export class NetworkListingService {
 
   /** Cheaper than {@link list}: it does not look for the users of each network. */
   async names(caller: Caller): Promise<string[]> {
-    const { scope, networks } = await this.store.read((view) => this.managed(view, caller));
-    const names = networks.map((network) => network.name);
-    if (scope.owner === DEFAULT_PROJECT) names.push(...(await this.unmanaged(networks)).map(({ name }) => name));
-    return names.filter((name) => networkAllowed(scope.requested, name, true));
+    const { networks, isInterfaceShown } = await this.store.read((view) => this.managed(view, caller));
+    return [...networks.shown, ...(await this.unmanaged(networks.ofDefault, isInterfaceShown))].map(({ name }) => name);
   }
 
   async list(caller: Caller): Promise<Network[]> {
-    const { scope, networks, users } = await this.store.read((view) => ({
+    const { networks, isInterfaceShown, users } = await this.store.read((view) => ({
       ...this.managed(view, caller),
       users: this.users(view, caller),
     }));
-    const shown = networks
-      .filter((network) => networkAllowed(scope.requested, network.name, true))
-      .map((network) => this.render(caller, network, users));
-    if (scope.owner !== DEFAULT_PROJECT) return shown;
-    for (const { name, type } of await this.unmanaged(networks)) {
-      if (networkAllowed(scope.requested, name, false)) shown.push(renderUnmanaged(name, type, users));
-    }
-    return shown;
+    return [
+      ...networks.shown.map((network) => this.render(caller, network, users)),
+      ...(await this.unmanaged(networks.ofDefault, isInterfaceShown)).map(({ name, type }) => renderUnmanaged(name, type, users)),
+    ];
   }
 
   /** @param target A member's name, or empty for the network as a whole. @throws Fault `not-found` */
@@ -79,16 +94,24 @@ export class NetworkListingService {
     return { scope, network };
   }
 
-  private managed(view: View, caller: Caller): { readonly scope: NetworkScope; readonly networks: NetworkRecord[] } {
+  private managed(view: View, caller: Caller): Listed {
     const scope = scopeOf(view, caller.project, 'networks');
     const isSeen = listed(view, caller, 'networks');
-    const networks = listNetworks(view, this.thisMember.name, caller.allProjects ? undefined : scope.owner);
-    return { scope, networks: networks.filter(({ project, name }) => isSeen(project, name)) };
+    const isAllowed = allowedTo(view, caller, scope);
+    const all = listNetworks(view, this.thisMember.name, caller.allProjects ? undefined : scope.owner);
+    return {
+      networks: {
+        shown: all.filter(({ project, name }) => isSeen(project, name) && isAllowed(project, name, true)),
+        ofDefault: all.filter(({ project }) => project === DEFAULT_PROJECT),
+      },
+      isInterfaceShown: scope.owner === DEFAULT_PROJECT ? (name) => isAllowed(DEFAULT_PROJECT, name, false) : undefined,
+    };
   }
 
-  private async unmanaged(managed: readonly NetworkRecord[]): Promise<HostInterface[]> {
-    const known = new Set(managed.filter((network) => network.project === DEFAULT_PROJECT).map((network) => network.name));
-    return (await this.interfaces.list()).filter(({ name }) => !known.has(name));
+  private async unmanaged(managed: readonly NetworkRecord[], isShown: Listed['isInterfaceShown']): Promise<HostInterface[]> {
+    if (isShown === undefined) return [];
+    const known = new Set(managed.map((network) => network.name));
+    return (await this.interfaces.list()).filter(({ name }) => !known.has(name) && isShown(name));
   }
 
   private users(view: View, caller: Caller): NetworkUsers {
