@@ -32,6 +32,7 @@
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "dhcp.h"
@@ -46,6 +47,8 @@ enum {
 	PAUSE_MS_MAX = 16000,
 	/* A flood of packets must not cost the host more than a little CPU time. */
 	PACKET_PAUSE_US = 1000,
+	PAUSE_PER_WORK = 9,
+	PACKET_PAUSE_US_MAX = 200000,
 	FILE_BYTES_MAX = 64 * 1024,
 	NOBODY = 65534,
 };
@@ -285,6 +288,20 @@ static long long earlier(long long a, long long b)
 	return a < b ? a : b;
 }
 
+/* It is outside the container's CPU limits, so it keeps itself to a tenth of a core. */
+static void rest(void)
+{
+	static long long before_us = -1;
+	struct timespec used = { 0 };
+
+	clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
+	long long used_us = used.tv_sec * 1000000LL + used.tv_nsec / 1000;
+	long long pause_us = before_us < 0 ? 0 : (used_us - before_us) * PAUSE_PER_WORK;
+
+	before_us = used_us;
+	usleep((useconds_t)(pause_us < PACKET_PAUSE_US ? PACKET_PAUSE_US : earlier(pause_us, PACKET_PAUSE_US_MAX)));
+}
+
 static void serve(const struct task *init, int order, int resolv_conf, char **argv)
 {
 	struct pollfd *waits = calloc((size_t)interface_count * 3 + 1 + DNS_WAITS_MAX, sizeof(*waits));
@@ -292,7 +309,7 @@ static void serve(const struct task *init, int order, int resolv_conf, char **ar
 
 	if (waits == NULL)
 		fail("allocate memory");
-	for (;; usleep(PACKET_PAUSE_US)) {
+	for (;; rest()) {
 		struct pollfd *wait = waits;
 		long long next = uptime_ms() + 3600 * 1000;
 		bool are_bound = true;
