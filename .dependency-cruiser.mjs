@@ -21,7 +21,7 @@ const may = {
 const orders = {
   'apps/console/src': 'text api tray ui editor charts pages shell styles',
   'apps/console/src/pages':
-    'login objects backups replication instances storage networks images profiles projects cluster access activity settings setup overview',
+    'login objects backups replication protection apps instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
   'apps/incusd/src': `config access member http events operations warnings changes files web-pages networks storage buckets drivers images
     instances host-state profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
@@ -46,7 +46,7 @@ const orders = {
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
   'apps/incusd/src/instances/migration': 'ends live refresh server copy move',
   'libs/api/src': 'values filter host access images instances networks devices projects storage cluster server',
-  'libs/client/src': 'resources web simplestreams',
+  'libs/client/src': 'resources web simplestreams compose',
   'libs/cluster/src': 'ports raft runtime etcd memory',
   'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
   'libs/drivers/src': 'host disk documents acme restic sftp ovsdb network image storage instance',
@@ -109,7 +109,7 @@ export default {
     {
       severity: 'error',
       name: 'base, api and the console import nothing from Node',
-      from: { path: '^(libs/(base|api|scheduler|cluster/src/raft)|apps/console)/', pathNot: '[.]test[.]ts$' },
+      from: { path: '^(libs/(base|api|scheduler|cluster/src/raft|client/src/compose)|apps/console)/', pathNot: '[.]test[.]ts$' },
       to: { dependencyTypes: ['core'] },
     },
     {

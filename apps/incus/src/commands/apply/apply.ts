@@ -1,15 +1,15 @@
-import { APPLY_EXTENSION, type ApplyMessage, type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
+import { APPLY_EXTENSION, type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
 import { STACK_SET_PREFIX, STACKS_EXTENSION } from '@incus/api/server/stack.js';
+import { planText } from '@incus/client/apply-plan-text.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
+import { errorsText } from '@incus/client/compose/described.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
 import { waitFor } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
 import { print, printErrorLine, printRaw } from '../../output/stdio.js';
-import type { Described } from './documents.js';
 import { Export } from './export.js';
 import { readInput } from './input.js';
-import { planText } from './plan-text.js';
 import { confirm, printMade, runOnSet } from './run.js';
 
 /** The exit code of a dry run that found something to change. */
@@ -84,19 +84,6 @@ const compact = (object: ApplyObject): Partial<ApplyObject> =>
 function report(plan: ApplyPlan, isStack: boolean): void {
   for (const note of plan.notes) printErrorLine(`Note: ${applyTitle(note)}: ${note.message}`);
   print(planText(plan, isStack));
-}
-
-function errorsText(errors: readonly ApplyMessage[], described: readonly Described[]): string {
-  const lines = errors.map((error) => {
-    const isMeant = ({ object }: Described): boolean =>
-      object.kind === error.kind &&
-      object.name === error.name &&
-      object.pool === error.pool &&
-      [error.project, ''].includes(object.project);
-    const place = described.find(isMeant)?.origin.place;
-    return `  ${place === undefined ? 'cannot delete ' : `${place}: `}${applyTitle(error)}: ${error.message}`;
-  });
-  return [`Nothing was changed. The plan has ${errors.length === 1 ? 'an error' : `${errors.length} errors`}:`, ...lines].join('\n');
 }
 
 /** @returns The objects whose data the plan deletes. @throws Error unless the user agrees */

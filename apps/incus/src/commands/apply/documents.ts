@@ -1,20 +1,9 @@
 import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { APPLY_FIELDS, APPLY_KINDS, type ApplyField, type ApplyObject, bareObject, isApplyKind } from '@incus/api/server/apply.js';
+import type { Described } from '@incus/client/compose/described.js';
+import type { YamlValue } from '@incus/client/compose/yaml-value.js';
 import { quoted } from '../../output/go-text.js';
 import { fieldsOf } from '../../output/conform.js';
-import type { YamlValue } from './yaml-value.js';
-
-/** An object, and where its description begins. */
-export interface Described {
-  readonly object: ApplyObject;
-  readonly origin: YamlValue;
-}
-
-export interface Input {
-  /** Empty: the input has no single name. */
-  readonly set: string;
-  readonly described: readonly Described[];
-}
 
 /** What `show` prints beside the fields that can be set. */
 const READ_ONLY: ReadonlySet<string> = new Set(

@@ -2,10 +2,10 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import { decodeText } from '@incus/base/text-encoding.js';
+import { YAML_FILE } from '@incus/client/compose/set-name.js';
+import { type YamlSource, yamlSources } from '@incus/client/compose/yaml-value.js';
 import { readStdin } from '../../input/key-values.js';
 import { systemErrorText } from '../../output/system-error.js';
-import { YAML_FILE } from './set-name.js';
-import { type YamlSource, yamlSources } from './yaml-value.js';
 
 /** In the order in which Compose looks for them. */
 export const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];

@@ -1,16 +1,17 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
+import { isCompose, readCompose } from '@incus/client/compose/compose-file.js';
+import type { Described, Input } from '@incus/client/compose/described.js';
+import { setName } from '@incus/client/compose/set-name.js';
+import { YamlValue } from '@incus/client/compose/yaml-value.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
-import { isCompose, readCompose } from './compose/compose-file.js';
 import { localFiles } from './compose/local-files.js';
 import { composeServer } from './compose/server-facts.js';
-import { type Described, describedBy, type Input } from './documents.js';
+import { describedBy } from './documents.js';
 import { imageSources, type SourceOf } from './image-sources.js';
 import { COMPOSE_FILES, readDocuments } from './input-files.js';
-import { setName } from './set-name.js';
-import { YamlValue } from './yaml-value.js';
 
 export interface Destination {
   readonly cli: Cli;

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
+import { parseEnvironment } from '@incus/base/environment-text.js';
 import { messageOf } from '@incus/base/fault.js';
 import { decodeText } from '@incus/base/text-encoding.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { textFlag } from '../../cli/flags.js';
 import { askHidden } from '../../input/ask-hidden.js';
-import { parseEnvironment } from '../../input/environment-file.js';
 import { readStdinBytes } from '../../input/stdin-bytes.js';
 import { systemErrorText } from '../../output/system-error.js';
 import { isStandardInput } from '../transfer/backup-file.js';

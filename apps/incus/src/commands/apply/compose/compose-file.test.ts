@@ -5,12 +5,12 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { stackNetworkName } from '@incus/api/server/stack.js';
+import { readCompose } from '@incus/client/compose/compose-file.js';
+import type { LoadOptions } from '@incus/client/compose/load/project.js';
+import { splitReference } from '@incus/client/compose/server-facts.js';
+import type { ComposeServer } from '@incus/client/compose/translate/stack.js';
 import { readDocuments } from '../input-files.js';
-import { readCompose } from './compose-file.js';
-import type { LoadOptions } from './load/project.js';
 import { localFiles } from './local-files.js';
-import { splitReference } from './server-facts.js';
-import type { ComposeServer } from './translate/stack.js';
 
 const top = mkdtempSync(join(tmpdir(), 'incus-ts-compose-'));
 const directory = join(top, 'app');

@@ -2,9 +2,9 @@ import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
+import type { ComposeFiles, FileFacts } from '@incus/client/compose/load/files.js';
 import { printWarning } from '../../../output/stdio.js';
 import { systemErrorText } from '../../../output/system-error.js';
-import type { ComposeFiles, FileFacts } from './load/files.js';
 
 function explained<T>(work: () => T): T {
   try {

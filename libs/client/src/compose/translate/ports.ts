@@ -1,5 +1,5 @@
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 import { given, oneOf, requireKnownKeys } from './known-keys.js';
 import { requireStacks, type Stack } from './stack.js';
 

@@ -1,8 +1,8 @@
 import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/apply.js';
 import { stackNetworkName } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { given, oneOf, prefixed, requireKnownKeys } from './known-keys.js';
 import { type KnownNetwork, servicesOf, type Stack } from './stack.js';
 import { subnetKeys } from './subnets.js';
@@ -77,10 +77,10 @@ export function networkOf(stack: Stack, key: string): StackNetwork | undefined {
   const found = existing(stack, written || key);
   if (value.get('external').flag()) {
     const advice = 'Apply the file that has it, or create it with "incus network create NAME --type=mesh"';
-    return { ...(found ?? value.fail(`the network ${quoted(written || key)} does not exist. ${advice}`)), object: undefined };
+    return { ...(found ?? value.fail(`the network ${quote(written || key)} does not exist. ${advice}`)), object: undefined };
   }
   if (written !== '' && found !== undefined && found.name !== name) {
-    stack.files.warn(value.problem(`the network ${quoted(written)} exists already, and is used as it is. Mark it as external`));
+    stack.files.warn(value.problem(`the network ${quote(written)} exists already, and is used as it is. Mark it as external`));
     return { ...found, object: undefined };
   }
   if (!stack.layout.own_networks)

@@ -1,8 +1,8 @@
 import type { OciFile } from '@incus/api/instances/oci-files.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { modeOf } from '../load/scalars.js';
 import { volumeOwnerOf } from './dependencies.js';
 import { given, oneOf, requireKnownKeys, sizeOf } from './known-keys.js';
@@ -74,7 +74,7 @@ function volumeMountOf(value: YamlValue, key: string, path: string, stack: Stack
     const volume = volumeObject(stack, deviceName(stack, `${stack.name}_${key}_`, path).replace('_-', '_'), options);
     return { disk: diskOf(volume), volume };
   }
-  if (!volumes.has(source)) value.fail(`the volume ${quoted(source)} is not listed under "volumes"`);
+  if (!volumes.has(source)) value.fail(`the volume ${quote(source)} is not listed under "volumes"`);
   const declared = volumes.get(source);
   if (declared === undefined) return {};
   return 'object' in declared ? { disk: diskOf(declared.object) } : bindOf(value, below(declared.directory), path, stack, false);
@@ -101,7 +101,7 @@ function tmpfsOf(value: YamlValue): ConfigMap {
     if (['mode', 'uid', 'gid'].includes(name)) return [[`initial.${name}`, text]];
     return ['', 'rw', 'exec', 'suid', ...TMPFS_FLAGS].includes(name)
       ? []
-      : value.fail(`the option ${quoted(name)} is not supported. Remove it`);
+      : value.fail(`the option ${quote(name)} is not supported. Remove it`);
   });
   return given({
     ...TMPFS,
@@ -134,7 +134,7 @@ export function mountsOf(key: string, stack: Stack, volumes: Volumes, users: rea
       if (users.includes(owner.key)) entry.fail('the service takes its own volumes, directly or through others');
       const mounts = [...mountsOf(owner.key, stack, volumes, [...users, key])].filter(([, { disk }]) => disk?.['source'] !== TMPFS.source);
       if (mounts.length === 0 && servicesOf(stack).has(owner.key))
-        entry.fail(`the service ${quoted(owner.key)} has no "volumes". List the paths of its image's volumes there`);
+        entry.fail(`the service ${quote(owner.key)} has no "volumes". List the paths of its image's volumes there`);
       return mounts.map(([path, mount]) => [path, placed(mount, path, owner.isReadOnly)] as const);
     });
   return new Map([...taken, ...own]);

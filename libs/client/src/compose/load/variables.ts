@@ -1,4 +1,4 @@
-import { quoted } from '../../../../output/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 
 const NAME = /[A-Za-z_]\w*/y;
 const OPERATOR = /:?[-?+]/y;
@@ -53,7 +53,7 @@ export class Variables {
     const name = matchAt(NAME, inside, 0);
     const operator = matchAt(OPERATOR, inside, name.length);
     if (name === '' || (operator === '' && name !== inside))
-      throw new Error(`invalid variable ${quoted(`\${${inside}}`)}. Write $$ for a dollar sign`);
+      throw new Error(`invalid variable ${quote(`\${${inside}}`)}. Write $$ for a dollar sign`);
     if (operator === '') return this.plain(name);
     const value = this.values.get(name);
     const isSet = value !== undefined && (value !== '' || !operator.startsWith(':'));

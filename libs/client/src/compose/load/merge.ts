@@ -1,5 +1,5 @@
 /** The specification's rules for merging files, and services that extend others. Both sides have their long forms. */
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 
 const RESET = '!reset';
 const REPLACED = /^services\/[^/]+\/(command|entrypoint|healthcheck\/test|ulimits\/[^/]+)$/;

@@ -1,6 +1,6 @@
-import { parseComposeEnvironment, type Variable } from '../../../../input/environment-file.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { parseComposeEnvironment, type Variable } from '@incus/base/environment-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { type ComposeFiles, readText } from './files.js';
 import type { Variables } from './variables.js';
 
@@ -32,7 +32,7 @@ function withPairsOf(own: YamlValue, entries: readonly YamlValue[], files: Compo
     const [path, format] = [files.resolve(entry.directory, entry.get('path').text()), entry.get('format').text()];
     const unknown = [...entry.entries().keys()].find((key) => !['path', 'required', 'format'].includes(key));
     if (unknown !== undefined) entry.get(unknown).fail('not supported');
-    if (!['', 'raw'].includes(format)) entry.fail(`the format ${quoted(format)} is not supported. Use raw, or leave it out`);
+    if (!['', 'raw'].includes(format)) entry.fail(`the format ${quote(format)} is not supported. Use raw, or leave it out`);
     if (files.stat(path) === undefined) {
       if (entry.get('required').flag(true)) entry.fail(`${path} does not exist`);
       continue;

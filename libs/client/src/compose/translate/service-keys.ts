@@ -1,5 +1,5 @@
 /** Which keys of a service are translated, and what to do about the others. */
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 import { numberOf, oneOf, requireKnownKeys, unknownKeys } from './known-keys.js';
 import { type Stack, TOO_OLD } from './stack.js';
 

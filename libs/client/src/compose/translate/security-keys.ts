@@ -1,7 +1,7 @@
 import { CAPABILITIES } from '@incus/api/instances/oci-process.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { given } from './known-keys.js';
 import type { Stack } from './stack.js';
 
@@ -18,7 +18,7 @@ const HOST_CAPABILITIES: ReadonlyMap<string, string> = new Map([
 const capabilitiesIn = (list: YamlValue): string[] =>
   list.items().map((item) => {
     const name = item.text().toLowerCase().replace(/^cap_/, '');
-    return name === 'all' || CAPABILITIES.includes(name) ? name : item.fail(`there is no capability ${quoted(item.text())}`);
+    return name === 'all' || CAPABILITIES.includes(name) ? name : item.fail(`there is no capability ${quote(item.text())}`);
   });
 
 function capabilitiesOf(service: YamlValue, { layout, files }: Stack): string {
@@ -48,7 +48,7 @@ const OPTIONS: ReadonlyMap<string, ConfigMap> = new Map<string, ConfigMap>([
 
 const optionKeys = (option: YamlValue): ConfigMap =>
   OPTIONS.get(option.text().replace(/[:=]/, '=')) ??
-  option.fail(`${quoted(option.text())} is not supported. Remove it, or set security.syscalls.* or raw.apparmor below x-incus.config`);
+  option.fail(`${quote(option.text())} is not supported. Remove it, or set security.syscalls.* or raw.apparmor below x-incus.config`);
 
 export const securityKeys = (service: YamlValue, stack: Stack): ConfigMap => ({
   ...given({

@@ -3,9 +3,9 @@ import { ociFilesError } from '@incus/api/instances/oci-files.js';
 import { type ApplyObject, bareObject } from '@incus/api/server/apply.js';
 import { SERVICE_KEY } from '@incus/api/server/stack.js';
 import { instanceNameError } from '@incus/api/values/names.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { Described } from '../../documents.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { Described } from '../described.js';
+import type { YamlValue } from '../yaml-value.js';
 import { type Dependency, dependenciesOf, depthsOf } from './dependencies.js';
 import { hostDevices } from './host-devices.js';
 import { imageOf } from './image.js';
@@ -72,7 +72,7 @@ export class Translation {
     if (other === undefined) this.described.set(id, { object, origin });
     else if (JSON.stringify(other.object) !== JSON.stringify(object))
       this.problems.add(
-        origin.problem(`its ${object.kind} would be named ${quoted(object.name)}, like that of ${other.origin.place}. Rename one`),
+        origin.problem(`its ${object.kind} would be named ${quote(object.name)}, like that of ${other.origin.place}. Rename one`),
       );
   }
 

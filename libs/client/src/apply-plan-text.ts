@@ -1,5 +1,5 @@
 import { type ApplyChange, type ApplyDifference, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
-import { quoted } from '../../output/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 
 const SIGNS = { create: '+', update: '~', delete: '-' } as const;
 /** The server hides the keys that are declared secret. This guesses among the others, such as `user.password`. */
@@ -11,10 +11,11 @@ const VALUE_LENGTH_MAX = 100;
 function valueText(isSecret: boolean, value: string): string {
   if (isSecret) return '(hidden)';
   const short = value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX)}…` : value;
-  return /^\S+$/.test(short) ? short : quoted(short);
+  return /^\S+$/.test(short) ? short : quote(short);
 }
 
-function differenceText({ field, from, to }: ApplyDifference, isStack: boolean): string {
+/** Begins with `+`, `-` or `~`, and hides secrets. */
+export function differenceText({ field, from, to }: ApplyDifference, isStack: boolean): string {
   const isSecret = SECRET.test(field) || (isStack && OF_SERVICES.test(field));
   if (from === '') return `+ ${field}: ${valueText(isSecret, to)}`;
   if (to === '') return `- ${field}: ${valueText(isSecret, from)}`;
@@ -32,9 +33,14 @@ function restartText({ kind, restarts, needs_restart: keys }: ApplyChange): stri
   return [`${kind === 'instance' ? 'needs a restart' : 'its running instances need a restart'} for ${keys.join(', ')}`];
 }
 
+/** What a change costs: data, or a restart. */
+export const remarksOf = (change: ApplyChange): string[] => [
+  ...(change.deletes_data ? [change.action === 'delete' ? 'deletes its data' : 'replaces its root disk'] : []),
+  ...restartText(change),
+];
+
 function changeText(change: ApplyChange, isStack: boolean): string {
-  const { action, location, deletes_data: deletesData } = change;
-  const remarks = [...(deletesData ? [action === 'delete' ? 'deletes its data' : 'replaces its root disk'] : []), ...restartText(change)];
+  const [{ action, location }, remarks] = [change, remarksOf(change)];
   const heading = `${SIGNS[action]} ${applyTitle(change)}${action === 'create' && location !== '' ? ` on ${location}` : ''}`;
   const lines = change.differences.map((difference) => `    ${differenceText(difference, isStack)}`);
   return [remarks.length === 0 ? heading : `${heading} (${remarks.join('; ')})`, ...lines].join('\n');

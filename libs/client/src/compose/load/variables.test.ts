@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { Seeded } from '../../../../../../../test/simulation/seeded.js';
+import { Seeded } from '../../../../../test/simulation/seeded.js';
 import { Variables } from './variables.js';
 
 const variables = new Variables(new Map(Object.entries({ A: 'a', E: '' })));

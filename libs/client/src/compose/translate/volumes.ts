@@ -1,5 +1,5 @@
 import { type ApplyObject, bareObject } from '@incus/api/server/apply.js';
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 import { oneOf, prefixed, requireKnownKeys } from './known-keys.js';
 import { servicesOf, type Stack } from './stack.js';
 

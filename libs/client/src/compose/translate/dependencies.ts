@@ -1,6 +1,6 @@
 import type { ApplyCondition } from '@incus/api/server/apply.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { oneOf, requireKnownKeys } from './known-keys.js';
 import { requireStacks, serviceOfContainer, servicesOf, type Stack } from './stack.js';
 
@@ -27,7 +27,7 @@ export function volumeOwnerOf(entry: YamlValue, stack: Stack): { readonly key: s
   const [, container, name = '', mode] = /^(container:)?([^:]+)(?::(ro|rw))?$/.exec(entry.text()) ?? entry.fail('expected SERVICE[:ro]');
   const key = container === undefined ? name : serviceOfContainer(stack, name);
   return {
-    key: key ?? entry.fail(`${quoted(name)} is not a service of this file. Mount its volumes as external ones`),
+    key: key ?? entry.fail(`${quote(name)} is not a service of this file. Mount its volumes as external ones`),
     isReadOnly: mode === 'ro',
   };
 }
@@ -37,8 +37,8 @@ export function dependenciesOf(service: YamlValue, stack: Stack): ReadonlyMap<st
   const found = new Map<string, Dependency>();
   const add = (at: YamlValue, key: string, dependency: Dependency): void => {
     if (stack.inactiveServices.has(key))
-      at.fail(`the service ${quoted(key)} is in no active profile. Add --profile with one of its profiles`);
-    if (!servicesOf(stack).has(key)) at.fail(`there is no service ${quoted(key)}`);
+      at.fail(`the service ${quote(key)} is in no active profile. Add --profile with one of its profiles`);
+    if (!servicesOf(stack).has(key)) at.fail(`there is no service ${quote(key)}`);
     found.set(key, dependency);
   };
   const owner = networkOwnerOf(service, stack);

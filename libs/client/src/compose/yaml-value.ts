@@ -9,7 +9,7 @@ import {
   type YamlNode,
   withoutAnchorHolders,
 } from '@incus/base/yaml-node.js';
-import { quoted } from '../../output/go-text.js';
+import { quote } from '@incus/api/values/go-text.js';
 
 export interface YamlSource {
   readonly file: string;
@@ -147,7 +147,7 @@ export class YamlValue {
 
   flag(byDefault = false): boolean {
     const text = this.text();
-    return text === '' ? byDefault : (truthOf({ text, plain: true }) ?? this.fail(`expected true or false, not ${quoted(text)}`));
+    return text === '' ? byDefault : (truthOf({ text, plain: true }) ?? this.fail(`expected true or false, not ${quote(text)}`));
   }
 
   items(): readonly YamlValue[] {

@@ -1,7 +1,7 @@
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
-import type { Input } from '../documents.js';
-import { setName } from '../set-name.js';
-import type { YamlSource, YamlValue } from '../yaml-value.js';
+import type { Input } from './described.js';
+import { setName } from './set-name.js';
+import type { YamlSource, YamlValue } from './yaml-value.js';
 import type { ComposeFiles } from './load/files.js';
 import { type LoadOptions, loadProject } from './load/project.js';
 import type { ComposeServer } from './translate/stack.js';

@@ -1,6 +1,6 @@
 import { type IpAddress, networkAddress, parseCidr, parseIp } from '@incus/api/values/address.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 import { given, oneOf, requireKnownKeys } from './known-keys.js';
 
 const RANGES_MAX = 16;

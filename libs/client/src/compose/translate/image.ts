@@ -1,8 +1,8 @@
 import { messageOf } from '@incus/base/fault.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { ARCHITECTURES } from '@incus/api/values/architecture.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { oneOf } from './known-keys.js';
 import type { Stack } from './stack.js';
 
@@ -23,7 +23,7 @@ function architectureOf(platform: YamlValue): string {
     .split('/');
   const wanted = name === 'arm' ? `arm${variant}l` : name;
   const found = ARCHITECTURES.find((one) => one.name === wanted || one.aliases.includes(wanted));
-  return found?.name ?? platform.fail(`${quoted(platform.text())} is not supported. Name a platform of Linux, such as linux/amd64`);
+  return found?.name ?? platform.fail(`${quote(platform.text())} is not supported. Name a platform of Linux, such as linux/amd64`);
 }
 
 export async function imageOf(
@@ -33,7 +33,7 @@ export async function imageOf(
   const [image, build] = [service.get('image'), service.get('build')];
   if (image.text() === '')
     return build.isGiven ? build.fail(`not supported without "image". ${BUILD_ADVICE}`) : service.fail('the service has no image');
-  if (build.isGiven) files.warn(build.problem(`nothing is built: the image ${quoted(image.text())} is pulled instead`));
+  if (build.isGiven) files.warn(build.problem(`nothing is built: the image ${quote(image.text())} is pulled instead`));
   return {
     ...{ image: image.text(), pull: pullOf(service.get('pull_policy')), architecture: architectureOf(service.get('platform')) },
     source: await server.sourceOf(image.text()).catch((error: unknown) => image.fail(messageOf(error))),

@@ -2,8 +2,8 @@
 import { joinWords } from '@incus/base/shell-words.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { durationSeconds } from '@incus/api/values/durations.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { commandWords } from '../load/command-words.js';
 import { given, numberOf, oneOf, prefixed, requireKnownKeys, sizeOf } from './known-keys.js';
 import { requireStacks, type Stack } from './stack.js';
@@ -11,7 +11,7 @@ import { requireStacks, type Stack } from './stack.js';
 function wordsOf(value: YamlValue, { files }: Stack): string[] {
   if (value.kind === 'list') return value.texts();
   const { words, rest } = commandWords(value.text()) ?? value.fail('a quote is not closed');
-  if (rest !== '') files.warn(value.problem(`as in Compose, no shell runs it, and it ends before ${quoted(rest[0]!)}. Use sh -c "..."`));
+  if (rest !== '') files.warn(value.problem(`as in Compose, no shell runs it, and it ends before ${quote(rest[0]!)}. Use sh -c "..."`));
   return words;
 }
 

@@ -1,5 +1,5 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 import { bytesOf, given, isSet, numberOf, prefixed, requireKnownKeys, sizeOf, sizeText } from './known-keys.js';
 import { GPU_ADVICE, RESERVATION_ADVICE } from './service-keys.js';
 

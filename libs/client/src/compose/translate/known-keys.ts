@@ -1,6 +1,6 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 
 type Advice = Readonly<Record<string, string>>;
 
@@ -25,7 +25,7 @@ export function oneOf(
   advice = `Use ${known.join(', ').replace(/, (?!.*, )/, ' or ')}`,
 ): string {
   const text = value.text();
-  return text === '' || known.includes(text) ? text : value.fail(`${quoted(text)} is not supported. ${advice}`);
+  return text === '' || known.includes(text) ? text : value.fail(`${quote(text)} is not supported. ${advice}`);
 }
 
 export const prefixed = (prefix: string, map: ConfigMap): ConfigMap =>
@@ -39,7 +39,7 @@ export const isSet = (value: YamlValue): boolean => value.isGiven && (value.kind
 
 export function numberOf(value: YamlValue): number {
   const number = Number(value.text());
-  return Number.isFinite(number) ? number : value.fail(`expected a number, not ${quoted(value.text())}`);
+  return Number.isFinite(number) ? number : value.fail(`expected a number, not ${quote(value.text())}`);
 }
 
 const SIZE = /^(\d+(?:\.\d+)?) ?([kmgt]?)i?b?$/i;

@@ -1,7 +1,7 @@
 import type { InstanceSource } from '@incus/api/instances/instance.js';
 import { STACKS_EXTENSION, type StackLayout } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 import type { ComposeFiles } from '../load/files.js';
 import type { Project } from '../load/project.js';
 

@@ -1,7 +1,7 @@
 /** Reads Compose files into one model, as `docker compose config` does. Each value keeps its file and line. */
 import { messageOf } from '@incus/base/fault.js';
-import { quoted } from '../../../../output/go-text.js';
-import { type YamlSource, yamlSources, YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { type YamlSource, yamlSources, YamlValue } from '../yaml-value.js';
 import { withEnvironmentFiles, withFilesRead } from './environment.js';
 import { type ComposeFiles, readText } from './files.js';
 import { withLongForms } from './long-forms.js';
@@ -95,7 +95,7 @@ class Loader {
     if (chain.includes(step)) link.fail('the service extends itself, directly or through others');
     const [source] = file.isGiven ? this.sourcesAt(file) : [];
     const baseRoot = source === undefined ? root : fileModel(source, { ...scope, directory: this.files.resolve(source.file, '..') });
-    if (!baseRoot.get('services').entries().has(baseName)) link.fail(`${source?.file ?? 'this file'} has no service ${quoted(baseName)}`);
+    if (!baseRoot.get('services').entries().has(baseName)) link.fail(`${source?.file ?? 'this file'} has no service ${quote(baseName)}`);
     return merged(this.extended(baseRoot, baseName, scope, [...chain, step]), withField(service, 'extends', undefined), 'services/*');
   }
 

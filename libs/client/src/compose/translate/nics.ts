@@ -1,7 +1,7 @@
 /** How a service is connected: its NICs, its names and its published ports. */
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { networkOwnerOf } from './dependencies.js';
 import { given, numberOf, oneOf, requireKnownKeys } from './known-keys.js';
 import { attachmentsOf, type StackNetwork } from './networks.js';
@@ -39,7 +39,7 @@ function nicsOf(service: YamlValue, stack: Stack, networks: Networks): Nic[] {
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, options]) => {
       if (key !== 'default' && !stack.root.get('networks').entries().has(key))
-        options.fail(`the network ${quoted(key)} is not listed under "networks"`);
+        options.fail(`the network ${quote(key)} is not listed under "networks"`);
       requireKnownKeys(options, NIC_KEYS);
       return { network: networks.get(key), options };
     });
@@ -83,9 +83,9 @@ function nicDevices(key: string, service: YamlValue, stack: Stack, nics: readonl
 }
 
 function warnOfNames(key: string, service: YamlValue, stack: Stack): void {
-  const names = [...new Set(namesOf(key, service, stack))].map(quoted).join(', ');
+  const names = [...new Set(namesOf(key, service, stack))].map(quote).join(', ');
   stack.files.warn(
-    service.problem(`outside the stack's own networks, other services reach it as ${quoted(instanceName(stack, key))}, not as ${names}`),
+    service.problem(`outside the stack's own networks, other services reach it as ${quote(instanceName(stack, key))}, not as ${names}`),
   );
 }
 

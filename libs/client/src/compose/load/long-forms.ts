@@ -1,6 +1,6 @@
 /** Rewrites the short forms of a file to the long ones, so that files can be merged and each key has one form. */
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { typedText } from './scalars.js';
 import type { Variables } from './variables.js';
 
@@ -58,11 +58,11 @@ const MOUNT_OPTIONS = ['ro', 'rw', 'nocopy', 'z', 'Z', 'cached', 'delegated', 'c
 function mount(value: YamlValue): YamlValue {
   // The colon of a Windows drive separates nothing.
   const [source = '', target, text = '', ...rest] = value.text().split(/(?<!^[A-Za-z](?=:\\)):/);
-  if (source === '' || target === '' || rest.length > 0) value.fail(`expected [SOURCE:]PATH[:OPTIONS], not ${quoted(value.text())}`);
+  if (source === '' || target === '' || rest.length > 0) value.fail(`expected [SOURCE:]PATH[:OPTIONS], not ${quote(value.text())}`);
   if (target === undefined) return value.withFields({ type: 'volume', target: source });
   const options = text.split(',').filter((option) => option !== '');
   const unknown = options.find((option) => !MOUNT_OPTIONS.includes(option) && !PROPAGATION.test(option));
-  if (unknown !== undefined) value.fail(`the option ${quoted(unknown)} is not supported`);
+  if (unknown !== undefined) value.fail(`the option ${quote(unknown)} is not supported`);
   const common = { source, target, read_only: String(options.includes('ro')) };
   return /^([./~]|[A-Za-z]:\\)/.test(source)
     ? value.withFields({

@@ -1,7 +1,7 @@
 /** Files that the client sends along in `oci.files`: secrets, configs, and mounts of files that the server cannot reach. */
 import type { OciFile } from '@incus/api/instances/oci-files.js';
-import { quoted } from '../../../../output/go-text.js';
-import type { YamlValue } from '../../yaml-value.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { YamlValue } from '../yaml-value.js';
 import { modeOf } from '../load/scalars.js';
 import { numberOf, requireKnownKeys } from './known-keys.js';
 import type { Stack } from './stack.js';
@@ -36,7 +36,7 @@ export const grantedFiles = (service: YamlValue, stack: Stack): OciFile[] =>
       .map((entry) => {
         requireKnownKeys(entry, ['source', 'target', 'uid', 'gid', 'mode']);
         const source = entry.get('source').text();
-        const declared = stack.root.get(kind).entries().get(source) ?? entry.fail(`${quoted(source)} is not listed under "${kind}"`);
+        const declared = stack.root.get(kind).entries().get(source) ?? entry.fail(`${quote(source)} is not listed under "${kind}"`);
         const [target, { content, mode }] = [entry.get('target').text() || source, contentOf(declared, stack)];
         return {
           ...{ path: target.startsWith('/') ? target : directory + target, content },

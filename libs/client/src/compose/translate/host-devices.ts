@@ -1,5 +1,5 @@
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import type { YamlValue } from '../../yaml-value.js';
+import type { YamlValue } from '../yaml-value.js';
 import { requireKnownKeys } from './known-keys.js';
 import { GPU_ADVICE } from './service-keys.js';
 import { deviceName, type Stack } from './stack.js';

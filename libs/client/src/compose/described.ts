@@ -1,0 +1,28 @@
+import { type ApplyMessage, type ApplyObject, applyTitle } from '@incus/api/server/apply.js';
+import type { YamlValue } from './yaml-value.js';
+
+/** An object, and where its description begins. */
+export interface Described {
+  readonly object: ApplyObject;
+  readonly origin: YamlValue;
+}
+
+export interface Input {
+  /** Empty: the input has no single name. */
+  readonly set: string;
+  readonly described: readonly Described[];
+}
+
+/** The errors of a plan, each with the file and the line of its object. */
+export function errorsText(errors: readonly ApplyMessage[], described: readonly Described[]): string {
+  const lines = errors.map((error) => {
+    const isMeant = ({ object }: Described): boolean =>
+      object.kind === error.kind &&
+      object.name === error.name &&
+      object.pool === error.pool &&
+      [error.project, ''].includes(object.project);
+    const place = described.find(isMeant)?.origin.place;
+    return `  ${place === undefined ? 'cannot delete ' : `${place}: `}${applyTitle(error)}: ${error.message}`;
+  });
+  return [`Nothing was changed. The plan has ${errors.length === 1 ? 'an error' : `${errors.length} errors`}:`, ...lines].join('\n');
+}
