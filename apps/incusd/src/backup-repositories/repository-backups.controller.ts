@@ -19,7 +19,7 @@ import { CallerOf, Json, PathName, QueryOf } from '../http/request.js';
 import { BackupCatalog } from './core/backup-catalog.js';
 import { ResticRunner } from './core/restic-runner.js';
 import { RepositoryBackupsService } from './repository-backups.service.js';
-import { pullFile } from './restoring/backup-files.js';
+import { listDirectory, pullFile } from './restoring/backup-files.js';
 import { BackupRestores } from './restoring/backup-restores.js';
 import { BackupDeletions } from './upkeep/backup-deletions.js';
 import { BackupProtections } from './upkeep/backup-protections.js';
@@ -94,6 +94,16 @@ export class RepositoryBackupsController {
     const found = await this.catalog.find(caller, name, id);
     if (post.in_place === true) return acceptedElsewhere(await this.backups.restoreInPlace(caller, found, post));
     return accepted(this.restores.begin(caller, found, post));
+  }
+
+  @Get('backups/:id/directory')
+  async directory(
+    @CallerOf caller: Caller,
+    @PathName('name') name: string,
+    @PathName('id') id: string,
+    @QueryOf query: URLSearchParams,
+  ): Promise<Reply> {
+    return sync(await listDirectory(this.restics, await this.catalog.find(caller, name, id), query.get('path') ?? '/', caller));
   }
 
   @Get('backups/:id/files')

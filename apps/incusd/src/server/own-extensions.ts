@@ -79,6 +79,8 @@ export const OWN: readonly string[] = [
   'x_backup_sets',
   // The type `bucket` of backups in repositories, and the keys `backups.*` of buckets.
   'x_backup_buckets',
+  // `…/backups/ID/directory` lists a directory of a backup in a repository.
+  'x_backup_directories',
   // The network type `mesh`.
   'x_mesh_networks',
   // `/1.0/x-apply` carries out a plan; `/1.0/x-stacks`; the keys and options that Compose files need.

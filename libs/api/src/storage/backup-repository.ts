@@ -121,6 +121,22 @@ export interface RepositoryBackupRestorePost {
   in_place?: boolean;
 }
 
+/** `GET /1.0/x-backup-repositories/{name}/backups/{id}/directory?path=/etc`, with the extension `x_backup_directories`. */
+export interface BackupDirectory {
+  /** At most 10,000. */
+  entries: BackupEntry[];
+  /** The directory has more. */
+  truncated: boolean;
+}
+
+export interface BackupEntry {
+  name: string;
+  type: 'file' | 'directory' | 'symlink' | 'special';
+  /** Of a file. */
+  size: number;
+  modified_at: string;
+}
+
 /** `POST /1.0/x-backup-repositories/{name}/drills`. An operation that fails if the latest backup does not restore and boot. */
 export interface BackupDrillsPost {
   /** An instance in the `project` of the request. */
