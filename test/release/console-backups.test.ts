@@ -27,6 +27,7 @@ withBrowser('backups and replication in the console', () => {
     await admin.click(label);
     await admin.page.locator('body:not(:has([role=dialog])), [role=dialog] [role=alert]').waitFor();
     expect(await admin.dialog.allInnerTexts()).toEqual([]);
+    await until(() => !/,RUNNING,/.test(ok('operation list -f csv')), 120_000, 'the operations to end', 500);
   };
 
   beforeAll(async () => {
@@ -80,24 +81,23 @@ withBrowser('backups and replication in the console', () => {
   test('an instance gets a schedule and a backup, from which a file and the instance come back', async () => {
     await admin.go('/instances/web/backups');
     await admin.click('Set schedule');
-    await admin.fill('Keep', 'some');
-    await expect(admin.submit()).rejects.toThrow('Invalid rule');
-    await admin.fill('Keep', '7d,4w');
+    await admin.fill('Days', '7');
+    await admin.fill('Weeks', '4');
     await admin.submit();
     expect(['repository', 'schedule', 'keep'].map((key) => ok(`config get web backups.${key}`))).toEqual(['offsite', '@daily', '7d,4w']);
     await admin.click('Back up now');
     await finish('Back up');
     await admin.sees('Succeeded');
-    await admin.choose(menuOf('web'), 'Download a file');
-    await admin.fill('Path', '/etc');
-    const [saved] = await Promise.all([admin.page.waitForEvent('download'), admin.submit()]);
+    await admin.choose(menuOf('web'), 'Browse files');
+    const [saved] = await Promise.all([admin.page.waitForEvent('download'), admin.click('Download etc')]);
     expect([saved.suggestedFilename(), readFileSync(await saved.path(), 'latin1')]).toEqual(['etc.tar', expect.stringContaining('ustar')]);
+    await admin.click('Done');
     await admin.inspect('backups-instance');
-    await admin.choose(menuOf('web'), 'Restore');
+    await admin.choose(menuOf('web'), 'Restore as new');
     await admin.select('Member', 'm2');
     await admin.inspect('backups-restore');
     await finish('Restore');
-    expect([ok('list web-restored -f csv -c sL'), admin.page.url()]).toEqual(['STOPPED,m2', `${admin.origin}/ui/instances/web-restored`]);
+    expect(ok('list web-restored -f csv -c sL')).toBe('STOPPED,m2');
     ok('delete web-restored');
   });
 
@@ -107,7 +107,7 @@ withBrowser('backups and replication in the console', () => {
     await admin.submit();
     await admin.click('Back up now');
     await finish('Back up');
-    await admin.choose(menuOf('data'), 'Restore');
+    await admin.choose(menuOf('data'), 'Restore as new');
     await finish('Restore');
     expect(ok('storage volume show local data-restored')).toContain('location: m2');
     await admin.go('/backups/offsite');
@@ -172,14 +172,17 @@ withBrowser('backups and replication in the console', () => {
     await admin.sees('No repositories');
   });
 
-  test('an instance gets a copy, and fails over without loss while its member answers', async () => {
+  test('task 20: Replication', async () => {
     await admin.go('/instances/web/replication');
     await admin.sees('No copies');
-    await admin.click('Configure');
+    await admin.click('Protection');
+    await admin.row('web').getByRole('button', { name: 'Replicate' }).click();
     for (const member of ['m1', 'm3']) await admin.dialog.getByLabel(member).check();
-    await admin.fill('Interval', '1h');
+    await admin.select('Interval', '1 hour');
     await admin.inspect('replication-settings');
     await admin.submit();
+    expect(ok('config get web replication.members')).toBe('m1,m3');
+    await admin.go('/instances/web/replication');
     await admin.click('Sync now');
     await admin.row('m3').getByText('Current').waitFor();
     await admin.inspect('replication-instance');
@@ -195,6 +198,9 @@ withBrowser('backups and replication in the console', () => {
     ok('replication sync web');
     const leases = "SELECT 'count ' || COUNT(*) FROM nodes_leases";
     await until(() => ok('admin sql global', leases).includes('count 3'), 60_000, 'the leases');
+    await admin.go('/protection');
+    await admin.row('web').getByText('Manual').waitFor();
+    await admin.inspect('protection-cluster');
     await cluster.member(3).crash();
     await admin.go('/cluster');
     await admin.sees(/No heartbeat for \d+ seconds$/);

@@ -71,7 +71,7 @@ async function post(url: string, file: Blob, { headers, onProgress, signal }: Re
   return envelopeOf(transfer.status, transfer.responseText);
 }
 
-async function outcomeOf({ type, metadata }: Envelope, { onProgress, signal }: RequestOptions): Promise<unknown> {
+export async function outcomeOf({ type, metadata }: Envelope, { onProgress, signal }: RequestOptions): Promise<unknown> {
   const operation = metadata as Operation;
   if (type !== 'async' || operation.class !== 'task') return metadata;
   const cancel = (): void => cancelOperation(operation);

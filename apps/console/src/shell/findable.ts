@@ -57,7 +57,7 @@ const LISTS: Readonly<
   'x-backup-repositories/*': ofAdministrators('/1.0/x-backup-repositories'),
   'x-auth/groups/*': ofAdministrators('/1.0/x-auth/groups'),
   'x-auth/tokens/*': ofAdministrators('/1.0/x-auth/tokens'),
-  'x-notification-targets/*': 'has no page',
+  'x-notification-targets/*': ofAdministrators('/1.0/x-notification-targets'),
   'cluster/groups/*': 'has no page',
   'network-address-sets/*': 'has no page',
   'network-integrations/*': 'has no page',

@@ -2,6 +2,7 @@ import { createRootRoute, createRoute, createRouter, lazyRouteComponent } from '
 import { BASE } from '../api/location.js';
 import { routes as access } from '../pages/access/routes.js';
 import { routes as activity } from '../pages/activity/routes.js';
+import { routes as apps } from '../pages/apps/routes.js';
 import { routes as backups } from '../pages/backups/routes.js';
 import { routes as cluster } from '../pages/cluster/routes.js';
 import { routes as images } from '../pages/images/routes.js';
@@ -10,6 +11,7 @@ import { routes as networks } from '../pages/networks/routes.js';
 import { routes as overview } from '../pages/overview/routes.js';
 import { routes as profiles } from '../pages/profiles/routes.js';
 import { routes as projects } from '../pages/projects/routes.js';
+import { routes as protection } from '../pages/protection/routes.js';
 import { routes as replication } from '../pages/replication/routes.js';
 import { routes as settings } from '../pages/settings/routes.js';
 import { routes as setup } from '../pages/setup/routes.js';
@@ -23,10 +25,12 @@ const PAGES = [
   overview,
   setup,
   instances,
+  apps,
   cluster,
   replication,
   storage,
   backups,
+  protection,
   networks,
   images,
   profiles,

@@ -1,4 +1,4 @@
-import { Archive, ArchiveRestore, Download, Trash2 } from 'lucide-react';
+import { Archive, ArchiveRestore, FolderOpen, History, Trash2 } from 'lucide-react';
 import { type ReactNode, useEffect, useMemo, useRef } from 'react';
 import type { BackupJob, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import type { Query } from '@incus/client/calls.js';
@@ -9,8 +9,10 @@ import { openDialog } from '../../ui/dialog.js';
 import { Menu } from '../../ui/menu.js';
 import { Empty, Loaded } from '../../ui/notice.js';
 import { ObjectList } from '../objects/object-list.js';
-import { DeleteBackup, DownloadFile, RestoreBackup, shortId } from './backup-dialogs.js';
-import { nameOf, repositoryUrl, TYPE_NAMES } from './backups.js';
+import { DeleteBackup, RestoreBackup } from './backup-dialogs.js';
+import { nameOf, repositoryUrl, shortId, TYPE_NAMES } from './backups.js';
+import { FileBrowser } from './file-browser.js';
+import { RestoreInPlace } from './restore-in-place.js';
 
 interface BackupListProps {
   readonly repository: string;
@@ -46,10 +48,14 @@ export function BackupList({ actions, ...source }: BackupListProps): ReactNode {
       backup.type !== 'server' &&
       backup.type !== 'bucket' &&
       may('project', backup.type === 'custom' ? 'can_create_storage_volumes' : 'can_create_instances');
-    const hasFiles = backup.type === 'container' || backup.type === 'custom';
+    const { owner } = backup;
+    const mayReplace = backup.type !== 'bucket' && may(backup.type === 'custom' ? 'storage_volume' : 'instance', 'can_edit');
+    const hasFiles = backup.type !== 'server' && backup.type !== 'bucket';
     return [
-      mayRestore && { label: 'Restore', icon: ArchiveRestore, onAction: () => openDialog(<RestoreBackup {...props} />) },
-      hasFiles && { label: 'Download a file', icon: Download, onAction: () => openDialog(<DownloadFile {...props} />) },
+      mayRestore && { label: 'Restore as new', icon: ArchiveRestore, onAction: () => openDialog(<RestoreBackup {...props} />) },
+      mayReplace &&
+        !!owner && { label: 'Restore in place', icon: History, onAction: () => openDialog(<RestoreInPlace {...props} owner={owner} />) },
+      hasFiles && { label: 'Browse files', icon: FolderOpen, onAction: () => openDialog(<FileBrowser {...props} />) },
       { label: 'Delete', icon: Trash2, isDanger: true, onAction: () => openDialog(<DeleteBackup {...props} />) },
     ];
   };

@@ -1,9 +1,10 @@
 import type { UseQueryResult } from '@tanstack/react-query';
-import type { BackupJob, BackupRepository } from '@incus/api/storage/backup-repository.js';
+import type { BackupJob, BackupRepository, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { appendQuery, path, type Query } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
 import { useProjectUrl } from '../../api/session.js';
 import { flag, type Word } from '../../text/commands.js';
+import { formatTime } from '../../text/format.js';
 
 export const REPOSITORIES = '/1.0/x-backup-repositories';
 
@@ -48,3 +49,15 @@ export const subjectWord = (subject: Subject): Word =>
   subject.type === 'custom' || subject.type === 'bucket'
     ? flag(subject.type === 'custom' ? 'volume' : 'bucket', nameOf(subject))
     : subject.name || '--server';
+
+export interface BackupProps {
+  readonly repository: string;
+  readonly backup: RepositoryBackup;
+}
+
+export const shortId = ({ id }: RepositoryBackup): string => id.slice(0, 8);
+
+export const backupUrl = ({ repository, backup }: BackupProps, rest: string, query: Query): string =>
+  repositoryUrl(repository, `${path`/backups/${backup.id}`}${rest}`, query);
+
+export const backupTitle = (backup: RepositoryBackup): string => `${nameOf(backup)} from ${formatTime(backup.created_at)}`;

@@ -54,7 +54,7 @@ export function JobList({ jobs, hasProjects, actions }: JobListProps): ReactNode
       textOf={(job) => `${nameOf(job)} ${TYPE_NAMES[job.type]} ${job.project} ${job.repository} ${job.status}`}
       empty={
         <Empty icon={CalendarClock} title="No jobs">
-          Set a schedule under “Backups” of an instance or volume, or with the keys backups.* of a profile.
+          Set a schedule under “Protection”, or under “Backups” of an instance or volume.
         </Empty>
       }
       columns={[

@@ -1,8 +1,8 @@
-import { Archive, CalendarClock } from 'lucide-react';
+import { Archive, CalendarClock, FlaskConical } from 'lucide-react';
 import { type ReactNode, useState } from 'react';
 import type { RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
 import { useSearchParameter } from '../../api/location.js';
-import { request } from '../../api/requests.js';
+import { useMay } from '../../api/session.js';
 import { flag, incus, projectFlag } from '../../text/commands.js';
 import { Button, ButtonLink } from '../../ui/button.js';
 import { FormDialog, openDialog } from '../../ui/dialog.js';
@@ -10,14 +10,20 @@ import { Checkbox, Segments } from '../../ui/fields.js';
 import { Link, ManualLink } from '../../ui/link.js';
 import { Loaded, Notice, Problem } from '../../ui/notice.js';
 import { Card } from '../../ui/page.js';
+import { scheduleName } from '../../ui/pickers.js';
 import { Facts, Time } from '../../ui/values.js';
+import { startOperation } from '../objects/operation-task.js';
 import { BackupList } from './backup-list.js';
 import type { BackupOwner } from './backup-owner.js';
 import { repositoryPage, repositoryUrl, subjectWord, useJobs, useRepositories } from './backups.js';
+import { RunDrill } from './drill.js';
 import { JobStatus } from './jobs.js';
-import { ScheduleDialog, scheduleName } from './schedule-dialog.js';
+import { keepName, ScheduleDialog } from './schedule-dialog.js';
+import { isInstance } from './scheduled.js';
 
-const filterOf = ({ type, name, pool }: BackupOwner) => ({ type: type === 'custom' ? type : 'instance', name, pool });
+type BackedUp = Omit<BackupOwner, 'canEdit' | 'canManageBackups'>;
+
+const filterOf = ({ type, name, pool }: BackedUp) => ({ type: isInstance({ type }) ? 'instance' : type, name, pool });
 
 /** The schedule of an instance or custom volume, and its backups in one of the repositories. */
 export function OwnerBackups({ owner }: { readonly owner: BackupOwner }): ReactNode {
@@ -53,11 +59,19 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
       job.type === type && job.name === name && (type !== 'custom' || (job.pool === pool && (target ?? job.location) === job.location)),
   );
   const job = jobs?.find((one) => one.repository === scheduled);
+  const drill = allJobs.data?.find(
+    (one) => isInstance(owner) && one.type === 'drill' && one.name === name && one.repository === repository,
+  );
+  const mayDrill = useMay()('project', 'can_create_instances') && isInstance(owner);
   const scheduleActions = (
     <>
       <ManualLink page="protection/backups#schedules" />
       {owner.canEdit && (
-        <Button icon={CalendarClock} isSmall onClick={() => openDialog(<ScheduleDialog owner={owner} repositories={repositories} />)}>
+        <Button
+          icon={CalendarClock}
+          isSmall
+          onClick={() => openDialog(<ScheduleDialog targets={[owner]} config={config} repositories={repositories} />)}
+        >
           Set schedule
         </Button>
       )}
@@ -72,6 +86,11 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
               <Button tone="primary" icon={Archive} onClick={() => openDialog(<BackUp owner={owner} repository={repository} />)}>
                 Back up now
               </Button>
+              {mayDrill && (
+                <Button icon={FlaskConical} onClick={() => openDialog(<RunDrill repository={repository} project={project} name={name} />)}>
+                  Run drill
+                </Button>
+              )}
               {repositories.length > 1 && <Segments label="Repository" options={repositories} value={repository} onChange={choose} />}
             </div>
             <BackupList key={repository} repository={repository} query={{ ...filterOf(owner), project }} jobs={jobs} actions={null} />
@@ -87,10 +106,12 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
           facts={{
             Repository: scheduled && <Link to={repositoryPage(scheduled)}>{scheduled}</Link>,
             Schedule: scheduleName(config['backups.schedule']),
-            Keep: config['backups.keep'] ?? 'All',
+            Keep: keepName(config['backups.keep']),
             Status: job && <JobStatus job={job} />,
             'Last success': job && <Time value={job.succeeded_at} />,
             Next: job && <Time value={job.next_at} />,
+            Drills: isInstance(owner) && scheduleName(config['backups.drill.schedule']),
+            'Last drill': drill && <JobStatus job={drill} />,
           }}
         />
         <Problem error={allJobs.error} />
@@ -99,7 +120,7 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
   );
 }
 
-function BackUp({ owner, repository }: { readonly owner: BackupOwner; readonly repository: string }): ReactNode {
+export function BackUp({ owner, repository }: { readonly owner: BackedUp; readonly repository: string }): ReactNode {
   const { project, target } = owner;
   const [full, setFull] = useState(false);
   const body: RepositoryBackupsPost = { ...filterOf(owner), full };
@@ -108,9 +129,11 @@ function BackUp({ owner, repository }: { readonly owner: BackupOwner; readonly r
       title={`Back up ${owner.name} to ${repository}`}
       submitLabel="Back up"
       command={incus('backup', 'create', repository, subjectWord(owner), full && '--full', flag('target', target), projectFlag(project))}
-      onSubmit={(onProgress) => request('POST', repositoryUrl(repository, '/backups', { project, target }), body, { onProgress })}
+      onSubmit={() =>
+        startOperation('POST', repositoryUrl(repository, '/backups', { project, target }), body, { title: `Back up ${owner.name}` })
+      }
     >
-      <p className="muted">The backup does not hold {lacking(owner)}.</p>
+      {owner.type !== 'bucket' && <p className="muted">The backup does not hold {lacking(owner)}.</p>}
       <Checkbox
         label="Read all data"
         hint="Otherwise only what has changed since the last backup is read."
@@ -121,7 +144,7 @@ function BackUp({ owner, repository }: { readonly owner: BackupOwner; readonly r
   );
 }
 
-const lacking = ({ type, config }: BackupOwner): string =>
+const lacking = ({ type, config }: BackedUp): string =>
   type === 'custom' || ['attached', 'stack'].includes(config['backups.volumes'] ?? '')
     ? 'its snapshots'
     : 'its snapshots, or custom volumes that are not dependent';

@@ -1,58 +1,115 @@
 import { type ReactNode, useState } from 'react';
-import { changedKeys, setKeys } from '../../api/config-changes.js';
-import { assignments } from '../../text/commands.js';
+import { keepRulesOf } from '@incus/api/values/keep-policy.js';
+import { changedKeys } from '../../api/config-changes.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { Select, TextField } from '../../ui/fields.js';
-import type { BackupOwner } from './backup-owner.js';
+import { ScheduleField } from '../../ui/pickers.js';
+import { isInstance, NEVER, saveSchedules, scheduleCommands, type ScheduleProps, targetsName } from './scheduled.js';
+import './backups.css';
 
-const SCHEDULES = [
-  { value: '@hourly', label: 'Every hour' },
-  { value: '@daily', label: 'Every day' },
-  { value: '@weekly', label: 'Every week' },
-  { value: '@monthly', label: 'Every month' },
-  { value: '@never', label: 'Never' },
+const KEPT = [
+  ['last', 'Latest', ''],
+  ['hourly', 'Hours', 'h'],
+  ['daily', 'Days', 'd'],
+  ['weekly', 'Weeks', 'w'],
+  ['monthly', 'Months', 'm'],
+  ['yearly', 'Years', 'y'],
+] as const;
+
+const VOLUMES = [
+  { value: 'dependent', label: 'Its dependent volumes' },
+  { value: 'attached', label: 'All attached volumes' },
+  { value: 'stack', label: 'All volumes of its app' },
 ];
-const CRON = { value: 'cron', label: 'By a cron expression' };
 
-export const scheduleName = (schedule = '@never'): string => SCHEDULES.find(({ value }) => value === schedule)?.label ?? schedule;
+/** `3,7d` as `3 latest, 7 daily`. */
+export const keepName = (value = ''): string =>
+  keepRulesOf(value)
+    .map(({ unit, count }) => `${count} ${unit === 'last' ? 'latest' : unit}`)
+    .join(', ') || 'All';
 
-export function ScheduleDialog({
-  owner,
-  repositories,
+/** The value of `backups.keep`, as a number for each unit. */
+function KeepFields({
+  value,
+  onChange,
+  hint,
 }: {
-  readonly owner: BackupOwner;
-  readonly repositories: readonly string[];
+  readonly value: string;
+  readonly onChange: (value: string) => void;
+  readonly hint: string;
 }): ReactNode {
-  const { config } = owner;
-  const [repository, setRepository] = useState(config['backups.repository'] || (repositories[0] ?? ''));
-  const [schedule, setSchedule] = useState(config['backups.schedule'] || '@daily');
-  const [isCron, setIsCron] = useState(!SCHEDULES.some(({ value }) => value === schedule));
-  const [keep, setKeep] = useState(config['backups.keep'] ?? '');
-  const changes = changedKeys(config, { 'backups.repository': repository, 'backups.schedule': schedule, 'backups.keep': keep });
-  const choose = (value: string): void => {
-    setIsCron(value === CRON.value);
-    setSchedule(value === CRON.value ? '0 3 * * *' : value);
+  const rules = keepRulesOf(value);
+  const countOf = (wanted: string): string => String(rules.find(({ unit }) => unit === wanted)?.count ?? '');
+  const change = (changed: string, text: string): void => {
+    const counts = KEPT.map(([unit, , letter]) => [unit === changed ? text.replace(/\D/g, '').replace(/^0+/, '') : countOf(unit), letter]);
+    onChange(counts.flatMap(([count, letter]) => (count === '' ? [] : `${count}${letter}`)).join());
   };
   return (
+    <fieldset className="field">
+      <legend>Keep</legend>
+      <div className="keep-fields">
+        {KEPT.map(([unit, label]) => (
+          <TextField
+            key={unit}
+            label={label}
+            inputMode="numeric"
+            maxLength={6}
+            value={countOf(unit)}
+            onChange={(text) => change(unit, text)}
+          />
+        ))}
+      </div>
+      <p className="hint">
+        7 days keeps the last backup of each of 7 days. The next prune deletes the others, also those made by hand. {hint}
+      </p>
+    </fieldset>
+  );
+}
+
+export function ScheduleDialog({ targets, config, repositories }: ScheduleProps & { readonly repositories: readonly string[] }): ReactNode {
+  const isBulk = targets.length > 1;
+  const hasInstances = targets.some(isInstance);
+  const [repository, setRepository] = useState(config['backups.repository'] || (repositories[0] ?? ''));
+  const [schedule, setSchedule] = useState(config['backups.schedule'] || '@daily');
+  const [keep, setKeep] = useState(config['backups.keep'] ?? '');
+  const [volumes, setVolumes] = useState(config['backups.volumes'] ?? '');
+  const [drill, setDrill] = useState(config['backups.drill.schedule'] ?? '');
+  const changes = changedKeys(config, {
+    ...{ 'backups.repository': repository, 'backups.schedule': schedule || NEVER, 'backups.keep': keep },
+    ...{ 'backups.volumes': volumes, 'backups.drill.schedule': drill || (config['backups.drill.schedule'] ? NEVER : '') },
+  });
+  const unsetKeep = hasInstances ? 'Without a number, all stay, or as its profiles say.' : 'Without a number, all stay.';
+  return (
     <FormDialog
-      title={`Backup schedule of ${owner.name}`}
+      title={`Backup schedule of ${targetsName(targets)}`}
       submitLabel="Save"
       isIncomplete={Object.keys(changes).length === 0}
-      command={owner.setCommand(assignments(changes))}
-      onSubmit={() => setKeys(owner.url, changes)}
+      command={scheduleCommands(targets, changes)}
+      onSubmit={() => saveSchedules(targets, changes)}
     >
-      <Select label="Repository" value={repository} onChange={setRepository} options={[...new Set([...repositories, repository])]} />
-      <Select label="Schedule" value={isCron ? CRON.value : schedule} onChange={choose} options={[...SCHEDULES, CRON]} />
-      {isCron && (
-        <TextField label="Cron expression" hint="In the time zone of the server." value={schedule} onChange={setSchedule} required />
+      {isBulk && <p className="muted">Replaces the repository and the schedule of {targets.map(({ name }) => name).join(', ')}.</p>}
+      <div className="field-row">
+        <Select label="Repository" value={repository} onChange={setRepository} options={[...new Set([...repositories, repository])]} />
+        <ScheduleField label="Schedule" value={schedule} onChange={setSchedule} />
+      </div>
+      <KeepFields value={keep} onChange={setKeep} hint={isBulk ? 'Without a number, each keeps its own rule.' : unsetKeep} />
+      {hasInstances && (
+        <>
+          <Select
+            label="Back up with the instance"
+            value={isBulk ? volumes : volumes || 'dependent'}
+            onChange={setVolumes}
+            options={isBulk ? [{ value: '', label: 'Unchanged' }, ...VOLUMES] : VOLUMES}
+          />
+          <ScheduleField
+            label="Recovery drill"
+            hint="Proves that the latest backup restores and boots."
+            unset={isBulk ? 'Unchanged' : undefined}
+            value={drill}
+            onChange={setDrill}
+          />
+        </>
       )}
-      <TextField
-        label="Keep"
-        placeholder={owner.type === 'custom' ? 'All' : 'All, or as its profiles say'}
-        hint="3,7d,4w keeps the last 3 backups, and one for each of 7 days and 4 weeks. The next prune deletes the others, also those made by hand."
-        value={keep}
-        onChange={setKeep}
-      />
     </FormDialog>
   );
 }

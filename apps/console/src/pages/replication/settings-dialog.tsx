@@ -6,8 +6,20 @@ import { changedKeys, setKeys } from '../../api/config-changes.js';
 import { useMembers } from '../../api/session.js';
 import { assignments, incus, projectFlag } from '../../text/commands.js';
 import { FormDialog } from '../../ui/dialog.js';
-import { Checkboxes, TextField } from '../../ui/fields.js';
+import { Checkboxes, Select } from '../../ui/fields.js';
 import { Notice } from '../../ui/notice.js';
+
+const INTERVALS: Readonly<Record<string, string>> = {
+  '': 'Default: 5 minutes, or as its profiles say',
+  '5s': '5 seconds',
+  '30s': '30 seconds',
+  '1m': '1 minute',
+  '5m': '5 minutes',
+  '15m': '15 minutes',
+  '1h': '1 hour',
+  '6h': '6 hours',
+  '24h': '24 hours',
+};
 
 export function ReplicationSettings({ instance }: { readonly instance: Instance }): ReactNode {
   const { name, project, location, config, expanded_config: expanded = config } = instance;
@@ -40,12 +52,15 @@ export function ReplicationSettings({ instance }: { readonly instance: Instance 
         onChange={setEntries}
       />
       {staysInherited && <Notice tone="warning">A profile sets {REPLICATION_MEMBERS}. To end the replication, change the profile.</Notice>}
-      <TextField
+      <Select
         label="Interval"
-        placeholder="5m"
-        hint="From 5s to 24h. A failover loses about this much of the latest changes."
+        hint="A failover loses about this much of the latest changes."
         value={interval}
         onChange={setIntervalText}
+        options={[...new Set([...Object.keys(INTERVALS), expanded[REPLICATION_INTERVAL] ?? ''])].map((value) => ({
+          value,
+          label: INTERVALS[value] ?? value,
+        }))}
       />
     </FormDialog>
   );

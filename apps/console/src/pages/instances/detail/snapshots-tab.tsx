@@ -1,4 +1,4 @@
-import { Camera, Copy, Disc3, History, Pencil, Trash2 } from 'lucide-react';
+import { CalendarClock, Camera, Copy, Disc3, History, Pencil, Trash2 } from 'lucide-react';
 import { type ReactNode, useState } from 'react';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import type { Instance } from '@incus/api/instances/instance.js';
@@ -14,20 +14,35 @@ import { ManualLink } from '../../../ui/link.js';
 import { Menu, type MenuEntry } from '../../../ui/menu.js';
 import { Empty, Loaded } from '../../../ui/notice.js';
 import { Card } from '../../../ui/page.js';
+import { scheduleName } from '../../../ui/pickers.js';
 import { PlanDialog } from '../../../ui/plan-dialog.js';
 import { Table } from '../../../ui/table.js';
 import { Badge, None, Time } from '../../../ui/values.js';
+import { expiryName, SnapshotSchedule } from '../../backups/snapshot-schedule.js';
 import { instanceUrl, isRunning, planOf } from '../power.js';
 import { daysFromNow, EXPIRIES, type TabProps } from './tab.js';
 import { CopyInstance, PublishInstance } from './transfer-dialogs.js';
 
 export function SnapshotsTab({ instance, may }: TabProps): ReactNode {
   const snapshots = useApi<InstanceSnapshot[]>(instanceUrl(instance, '/snapshots', { recursion: 1 }));
-  const schedule = instance.expanded_config?.['snapshots.schedule'];
+  const { name: instanceName, type, project, expanded_config: config = instance.config } = instance;
+  const { 'snapshots.schedule': schedule = '', 'snapshots.expiry': expiry } = config;
+  const setCommand = (keys: readonly string[]): string => incus('config', 'set', instanceName, keys, projectFlag(project));
+  const scheduling = <SnapshotSchedule targets={[{ name: instanceName, type, url: instanceUrl(instance), setCommand }]} config={config} />;
   const actions = (
     <>
-      {schedule && <Badge tone="info">Scheduled: {schedule}</Badge>}
+      {!['', '@never'].includes(schedule) && (
+        <Badge tone="info">
+          {scheduleName(schedule)}
+          {expiry && `, kept for ${expiryName(expiry)}`}
+        </Badge>
+      )}
       <ManualLink page="protection/backups#snapshots" />
+      {may('instance', 'can_edit') && (
+        <Button icon={CalendarClock} isSmall onClick={() => openDialog(scheduling)}>
+          Set schedule
+        </Button>
+      )}
       {may('instance', 'can_manage_snapshots') && (
         <Button icon={Camera} isSmall onClick={() => openDialog(<CreateSnapshot instance={instance} />)}>
           Take snapshot

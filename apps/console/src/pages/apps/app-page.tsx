@@ -1,0 +1,105 @@
+import { Boxes } from 'lucide-react';
+import type { ReactNode } from 'react';
+import type { Stack } from '@incus/api/server/stack.js';
+import { path } from '@incus/client/calls.js';
+import { usePathParameters } from '../../api/location.js';
+import { useMay, useSession } from '../../api/session.js';
+import { capitalised } from '../../text/format.js';
+import { Link } from '../../ui/link.js';
+import { Empty, Notice } from '../../ui/notice.js';
+import { Card, Page } from '../../ui/page.js';
+import { Table } from '../../ui/table.js';
+import { Facts, None, Status, Time } from '../../ui/values.js';
+import { ObjectPage, Sections } from '../objects/object-page.js';
+import { AppEditor } from './app-editor.js';
+import { AppLogs } from './app-logs.js';
+import { StackButtons } from './stack-actions.js';
+import { Ports, StackStatus } from './stack-values.js';
+import { APPS, useStack } from './stacks.js';
+import './apps.css';
+
+export function AppPage(): ReactNode {
+  const { name, tab } = usePathParameters('name', 'tab');
+  const { project } = useSession();
+  const may = useMay();
+  return (
+    <ObjectPage title={name} parent={APPS} query={useStack({ name, project })}>
+      {(stack) => (
+        <Page
+          title={name}
+          parent={APPS}
+          badges={<StackStatus stack={stack} />}
+          manual="instances/stacks"
+          actions={<StackButtons stack={stack} />}
+        >
+          {stack.status === 'Interrupted' && (
+            <Notice tone="bad">
+              An update or its rollback has not ended. Roll back, or deploy the app again to keep the present data.
+            </Notice>
+          )}
+          <Sections
+            base={path`/apps/${name}`}
+            current={tab}
+            tabs={[
+              { id: '', title: 'Services', content: <Services stack={stack} /> },
+              { id: 'logs', title: 'Logs', isHidden: !may('instance', 'can_access_console'), content: <AppLogs stack={stack} /> },
+              { id: 'edit', title: 'Edit', isHidden: !may('instance', 'can_edit'), content: <AppEditor app={name} /> },
+            ]}
+          />
+        </Page>
+      )}
+    </ObjectPage>
+  );
+}
+
+function Services({ stack: { services, volumes, networks, checkpoint } }: { readonly stack: Stack }): ReactNode {
+  const { server_clustered: isClustered } = useSession().server.environment;
+  const links = (names: readonly string[], pageOf: (...parts: string[]) => string): ReactNode =>
+    names.length === 0
+      ? ''
+      : names.map((name) => (
+          <div key={name}>
+            <Link to={pageOf(...name.split('/'))}>{name}</Link>
+          </div>
+        ));
+  return (
+    <div className="with-aside">
+      <Card title="Services" isFlush>
+        <Table
+          label="Services"
+          rows={services}
+          rowKey={({ instance }) => instance}
+          empty={
+            <Empty icon={Boxes} title="No services">
+              The app is down. Deploy it again under “Edit”, and it uses its volumes again.
+            </Empty>
+          }
+          columns={[
+            {
+              title: 'Service',
+              cell: ({ name, instance, image }) => (
+                <>
+                  <Link to={path`/instances/${instance}`}>{name}</Link>
+                  <div className="detail-line">{image}</div>
+                </>
+              ),
+            },
+            { title: 'Status', cell: ({ status }) => <Status status={status} tone={status === 'Failed' ? 'bad' : undefined} /> },
+            { title: 'Health', cell: ({ health }) => (health === '' ? <None /> : <Status status={capitalised(health)} />) },
+            isClustered && { title: 'Member', isMinor: true, cell: ({ location }) => location },
+            { title: 'Ports', cell: (service) => <Ports services={[service]} /> },
+          ]}
+        />
+      </Card>
+      <Card title="Details">
+        <Facts
+          facts={{
+            Volumes: links(volumes, (pool, name) => path`/storage/${pool}/volumes/${name}`),
+            Networks: links(networks, (name) => path`/networks/${name}`),
+            'Last update': <Time value={checkpoint?.created_at} never="None to roll back" />,
+          }}
+        />
+      </Card>
+    </div>
+  );
+}

@@ -1,0 +1,53 @@
+import { Boxes, Plus } from 'lucide-react';
+import type { ReactNode } from 'react';
+import { useMay } from '../../api/session.js';
+import { ButtonLink } from '../../ui/button.js';
+import { Link } from '../../ui/link.js';
+import { Empty, Loaded } from '../../ui/notice.js';
+import { Page } from '../../ui/page.js';
+import { None } from '../../ui/values.js';
+import { ObjectList } from '../objects/object-list.js';
+import { useProjectScope } from '../objects/project-scope.js';
+import { StackMenu } from './stack-actions.js';
+import { Ports, StackStatus } from './stack-values.js';
+import { appPage, useStacks } from './stacks.js';
+import './apps.css';
+
+export function AppsPage(): ReactNode {
+  const [project, allProjects] = useProjectScope();
+  const add = useMay()('project', 'can_create_instances') && (
+    <ButtonLink to="/create-app" tone="primary" icon={Plus}>
+      New app
+    </ButtonLink>
+  );
+  return (
+    <Page title="Apps" manual="instances/stacks" actions={add}>
+      <Loaded query={useStacks(project)}>
+        {(stacks) => (
+          <ObjectList
+            label="Stacks"
+            actions={allProjects}
+            rows={stacks}
+            rowKey={(stack) => `${stack.project}/${stack.name}`}
+            textOf={({ name, status, services }) =>
+              [name, status, ...services.flatMap((one) => [one.name, one.image, ...one.ports])].join(' ')
+            }
+            empty={
+              <Empty icon={Boxes} title="No apps">
+                An app is a Docker image or a Compose file, run as a stack of containers with its volumes and networks.
+              </Empty>
+            }
+            columns={[
+              { title: 'Name', sortBy: ({ name }) => name, cell: (stack) => <Link to={appPage(stack)}>{stack.name}</Link> },
+              project === undefined && { title: 'Project', sortBy: (stack) => stack.project, cell: (stack) => stack.project },
+              { title: 'Status', sortBy: ({ status }) => status, cell: (stack) => <StackStatus stack={stack} /> },
+              { title: 'Services', isMinor: true, cell: ({ services }) => services.map(({ name }) => name).join(', ') || <None /> },
+              { title: 'Ports', cell: ({ services }) => <Ports services={services} /> },
+              { title: 'Actions', cell: (stack) => <StackMenu stack={stack} /> },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,68 @@
+import type { ReactNode } from 'react';
+import { type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
+import { appendQuery } from '@incus/client/calls.js';
+import { useNavigate } from '../../api/location.js';
+import { useSession } from '../../api/session.js';
+import { flag, incus, projectFlag, withInput } from '../../text/commands.js';
+import { countOf } from '../../text/format.js';
+import { TypedDialog } from '../../ui/dialog.js';
+import { Notice } from '../../ui/notice.js';
+import { startOperation } from '../objects/operation-task.js';
+import { type Draft, useDrafts } from './draft.js';
+import { PlanChanges } from './plan-changes.js';
+import type { Planned } from './planning.js';
+import { APPS, appPage, reportOutcome } from './stacks.js';
+
+interface DeployProps {
+  readonly draft: Draft;
+  readonly planned: Planned;
+  readonly isNew: boolean;
+}
+
+export function DeployDialog({ draft, planned: { text, post, plan, warnings }, isNew }: DeployProps): ReactNode {
+  const { name } = draft;
+  const { project } = useSession();
+  const [navigate, drafts] = [useNavigate(), useDrafts()];
+  const body: ApplyRunPost = { ...post, discard: plan.changes.filter((change) => change.deletes_data).map(applyTitle) };
+  const losesData = body.discard.length > 0;
+  const exists = plan.unchanged > 0 || plan.changes.some(({ action }) => action !== 'create');
+  const deploy = async (): Promise<void> => {
+    const link = appPage({ name, project });
+    drafts.keep(draft);
+    await startOperation('POST', appendQuery('/1.0/x-apply', { project }), body, {
+      title: `Deploy ${name}`,
+      link,
+      onSuccess(operation) {
+        reportOutcome(operation);
+        // After a failure, "New app" still has the draft.
+        if (isNew && drafts.get('')?.form === draft.form && drafts.get('')?.compose === draft.compose) drafts.forget('');
+      },
+    });
+    navigate(isNew ? APPS.to : link);
+  };
+  return (
+    <TypedDialog
+      title={`Deploy ${name}`}
+      submitLabel="Deploy"
+      isWide
+      isDanger={losesData}
+      typed={losesData ? name : undefined}
+      command={withInput(
+        incus('apply', '-f', '-', flag('set', name), post.prune && '--prune', losesData && '--yes', projectFlag(project)),
+        text,
+      )}
+      onSubmit={deploy}
+    >
+      {isNew && exists && <Notice tone="warning">An app named {name} exists. This changes it, and uses its volumes.</Notice>}
+      {[...warnings, ...plan.notes.map((note) => `${applyTitle(note)}: ${note.message}`)].map((warning) => (
+        <Notice key={warning} tone="warning">
+          {warning}
+        </Notice>
+      ))}
+      {plan.changes.length > 0 && <PlanChanges changes={plan.changes} />}
+      <p className="muted">
+        {plan.changes.length === 0 ? 'No changes' : countOf(plan.changes.length, 'change')}, {plan.unchanged} unchanged.
+      </p>
+    </TypedDialog>
+  );
+}

@@ -1,0 +1,11 @@
+import type { ReactNode } from 'react';
+import { Page } from '../../ui/page.js';
+import { AppEditor } from './app-editor.js';
+import { APPS } from './stacks.js';
+import './apps.css';
+
+export const NewAppPage = (): ReactNode => (
+  <Page title="New app" parent={APPS} manual="instances/compose">
+    <AppEditor app="" />
+  </Page>
+);

@@ -1,0 +1,41 @@
+import { ExternalLink } from 'lucide-react';
+import type { ReactNode } from 'react';
+import type { Stack, StackService } from '@incus/api/server/stack.js';
+import { useMembers } from '../../api/session.js';
+import { None, Status, type Tone } from '../../ui/values.js';
+import { publishedPort } from './published-port.js';
+
+const TONES: Readonly<Record<Stack['status'], Tone>> = {
+  Running: 'good',
+  Degraded: 'warning',
+  Stopped: 'neutral',
+  Down: 'neutral',
+  Changing: 'info',
+  Interrupted: 'bad',
+};
+
+export const StackStatus = ({ stack: { status } }: { readonly stack: Stack }): ReactNode => <Status status={status} tone={TONES[status]} />;
+
+/** The published ports, as links where a browser can open them. */
+export function Ports({ services }: { readonly services: readonly StackService[] }): ReactNode {
+  const members = useMembers();
+  const ports = services.flatMap(({ ports: texts, location: member }) => {
+    const address = members.find(({ server_name }) => server_name === member)?.url;
+    return texts.map((text) => publishedPort(text, address ? new URL(address).hostname : location.hostname));
+  });
+  if (ports.length === 0) return <None />;
+  return (
+    <span className="app-ports">
+      {ports.map(({ label, url }, index) =>
+        url === undefined ? (
+          <span key={index}>{label}</span>
+        ) : (
+          <a key={index} href={url} target="_blank" rel="noreferrer">
+            {label}
+            <ExternalLink aria-hidden />
+          </a>
+        ),
+      )}
+    </span>
+  );
+}
