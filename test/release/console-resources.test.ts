@@ -154,12 +154,21 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
 
   test('an image is downloaded from the catalog, and deleted', async () => {
     const tree = await StreamTree.start();
-    const server = createServer(({ url = '' }, response) => response.writeHead(tree.files.has(url) ? 200 : 404).end(tree.files.get(url)));
+    let isStalled = true;
+    const server = createServer(({ url = '' }, response) => {
+      if (!isStalled || url.endsWith('.json')) response.writeHead(tree.files.has(url) ? 200 : 404).end(tree.files.get(url));
+    });
     try {
       tree.offer({ '20260101_00:00': { metadata: gzipSync(archive(METADATA, { name: 'rootfs/file', data: 'x' })) } });
       await once(server.listen(0, '127.0.0.1'), 'listening');
       ok('config', 'set', `images.catalog_server=http://127.0.0.1:${(server.address() as AddressInfo).port}`);
       await admin.go('/images');
+      await admin.click('Download image');
+      await admin.dialog.getByRole('radio', { name: /Busybox/ }).check();
+      await admin.submit();
+      await admin.click('Cancel');
+      await admin.sees(/^Cancelled$/);
+      isStalled = false;
       await admin.click('Download image');
       await admin.dialog.getByRole('radio', { name: /Busybox/ }).check();
       await admin.fill('Alias', 'busy');

@@ -1,5 +1,7 @@
 /** What outlives a page, a login and an outage in the console: terminals, uploads, tasks, drafts and screens. Also logs. */
+import { once } from 'node:events';
 import { appendFileSync, chmodSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Locator } from 'playwright-core';
@@ -115,6 +117,17 @@ withBrowser('work that outlives its page', () => {
     await admin.sees(/^Cancelled$/);
     await until(() => !isUploading(), 20_000, 'the removal of the partial file', SLOW_POLL_MS);
     expect(inWeb('cat /root/shop.db')).toBe('old');
+  });
+
+  test('an interrupted small upload of any client leaves the old file', async () => {
+    inWeb('echo old >/root/small');
+    const socketPath = join(daemon.dir, 'unix.socket');
+    const path = '/1.0/instances/web/files?path=/root/small';
+    const sent = httpRequest({ socketPath, method: 'POST', path, headers: { 'content-length': 100 } });
+    await new Promise((resolve) => sent.write('half', resolve));
+    expect(inWeb('cat /root/small')).toBe('old');
+    await Promise.all([once(sent, 'error'), sent.destroy()]);
+    expect(inWeb('cat /root/small')).toBe('old');
   });
 
   test('an upload survives a new login, keeps link, owner and mode, and offers a link at its end', async () => {

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { Delete, Get, Head, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
@@ -5,12 +6,15 @@ import { invalid } from '@incus/base/fault.js';
 import { parseFileMode } from '@incus/api/values/file-mode.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Caller } from '../access/caller.js';
+import { readAll } from '../http/body.js';
 import { withLxdNames } from '../http/lxd-headers.js';
 import { headerText, hijacked, raw, type RawBody, type Reply, sync } from '../http/reply.js';
 import { CallerOf, HttpRequest, PathNames, QueryOf } from '../http/request.js';
 import { isUnchanged, rangeOf } from '../http/file-reply.js';
 import type { FileTrees } from './file-tree.js';
 import { type FileFacts, type FileRead, TreeFiles } from './tree-files.js';
+
+const SMALL_BYTES_MAX = 1024 * 1024;
 
 type Names = Readonly<Record<string, string>>;
 
@@ -64,7 +68,7 @@ export abstract class FilesController {
     const write = headerOf(request, 'x-incus-write') ?? 'overwrite';
     if (write !== 'overwrite' && write !== 'append' && write !== 'x-replace') throw invalid(`Bad file write mode: ${write}`);
     if (type === 'file' && write === 'x-replace') await files.replaceFile(path, body, owner);
-    else if (type === 'file') await files.writeFile(path, body, { ...owner, append: write === 'append' });
+    else if (type === 'file') await files.writeFile(path, await wholeIfSmall(request, body), { ...owner, append: write === 'append' });
     else if (type === 'symlink') await files.makeSymlink(path, body);
     else if (type === 'directory') await files.makeDirectory(path, owner);
     else throw invalid(`Bad file type: ${type}`);
@@ -87,6 +91,12 @@ export abstract class FilesController {
   private async files(caller: Caller, names: Names): Promise<TreeFiles> {
     return new TreeFiles(await this.trees.find(caller, names));
   }
+}
+
+/** A file is emptied when it is opened. A small body is received before that, so that its interruption changes nothing. */
+async function wholeIfSmall(request: FastifyRequest, body: AsyncIterable<Buffer>): Promise<AsyncIterable<Buffer>> {
+  const length = Number(headerOf(request, 'content-length'));
+  return length > 0 && length <= SMALL_BYTES_MAX ? Readable.from([await readAll(body, SMALL_BYTES_MAX)]) : body;
 }
 
 type Range = ReturnType<typeof rangeOf>;
