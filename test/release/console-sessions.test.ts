@@ -126,7 +126,7 @@ withBrowser('work that outlives its page', () => {
     const sent = httpRequest({ socketPath, method: 'POST', path, headers: { 'content-length': 100 } });
     await new Promise((resolve) => sent.write('half', resolve));
     expect(inWeb('cat /root/small')).toBe('old');
-    await Promise.all([once(sent, 'error'), sent.destroy()]);
+    await once(sent.destroy(), 'error');
     expect(inWeb('cat /root/small')).toBe('old');
   });
 
