@@ -1,6 +1,7 @@
 import { useRef, useState } from 'react';
 import { formatYaml } from '@incus/base/yaml-text.js';
 import { useSession } from '../../api/session.js';
+import { UNTIL_LOGOUT } from '../../api/login.js';
 
 /** One line of a list in the form, such as a variable and its value. */
 export type Pair = readonly [string, string];
@@ -72,7 +73,7 @@ interface Drafts {
 /** Those of this user. @param inProject If not the current one. */
 export function useDrafts(inProject?: string): Drafts {
   const { server, project } = useSession();
-  const keyOf = (app: string): string => `incus.app.${JSON.stringify([server.auth_user_name, inProject ?? project, app])}`;
+  const keyOf = (app: string): string => `${UNTIL_LOGOUT}app.${JSON.stringify([server.auth_user_name, inProject ?? project, app])}`;
   const stored = (app: string): Draft | undefined => {
     const text = localStorage.getItem(keyOf(app));
     return text === null ? undefined : { ...EMPTY_DRAFT, ...(JSON.parse(text) as Partial<Draft>) };

@@ -31,7 +31,7 @@ export function HealthCard({ instance, may, health }: TabProps & { readonly heal
   const dialog = <InstanceKeysDialog title={`Health check of ${instance.name}`} instance={instance} hints={HINTS} />;
   const edit = may('instance', 'can_edit') && (
     <Button isSmall icon={Pencil} aria-label="Edit health check" onClick={() => openDialog(dialog)}>
-      {check ? 'Edit' : 'Set up'}
+      Edit
     </Button>
   );
   const facts = {
