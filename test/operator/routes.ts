@@ -74,7 +74,7 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
   'The model has three members with fixed names and no groups': ['POST /1.0/cluster/members/{name}', '* /1.0/cluster/groups*'],
   'The other members overrule a wrong clock, so there is none to accept': ['POST /1.0/x-clock/accept'],
   'Notification targets refer to no object': ['* /1.0/x-notification-targets*'],
-  'It is an evacuation, a reboot and a restore, which the operator does itself': ['* /1.0/x-reboot'],
+  'It is an evacuation, a reboot and a restore, which the operator does itself': ['* /1.0/x-reboot', 'POST /1.0/x-host/reboot'],
   'They need a lost cluster or a second version': ['* /1.0/x-backup-recovery*', '* /1.0/x-upgrade/*'],
   'Operations end before the operator could name them; a kill interrupts them instead': ['DELETE /1.0/operations/{id}'],
 };

@@ -143,7 +143,7 @@ const PACKAGES = {
       ...DAEMON_DEPENDENCIES.map((wanted) => (OF_SERVERS.test(wanted) ? `${wanted} | ${WITNESS_PACKAGE}` : wanted)),
     ],
     fields: {
-      Recommends: 'lxcfs, btrfs-progs, openssh-client, skopeo, umoci, wireguard-tools, wireguard-go',
+      Recommends: 'lxcfs, btrfs-progs, openssh-client, skopeo, smartmontools, umoci, wireguard-tools, wireguard-go',
       Suggests: 'qemu-system-x86, qemu-utils, ovmf, genisoimage, swtpm, lego, swtpm-tools, incus-agent',
       Conflicts: 'incus, incus-base',
       // The others have a command "lxd-to-incus", too.

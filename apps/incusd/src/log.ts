@@ -46,15 +46,20 @@ const LEVELS: Readonly<Record<number, string>> = { 10: 'trace', 20: 'debug', 30:
  * @param isHeard Whether anybody wants it: making an event of each line is not free.
  */
 export function listenToLog(log: Log, isHeard: () => boolean, tell: (message: EventLogging) => void): void {
-  setListener.get(log)?.((line) => {
-    if (!isHeard()) return;
-    const { level, time: _time, msg = '', ...context } = JSON.parse(line) as Record<string, unknown>;
-    const text = (value: unknown): string =>
-      typeof value === 'string' ? value : ((value as { message?: string } | null)?.message ?? JSON.stringify(value));
-    tell({
+  setListener.get(log)?.((line) => void (isHeard() && tell(eventOfLine(line).event)));
+}
+
+/** @throws Error if the line is not JSON */
+export function eventOfLine(line: string): { readonly time: string; readonly event: EventLogging } {
+  const { level, time = '', msg = '', ...context } = JSON.parse(line) as Record<string, unknown>;
+  const text = (value: unknown): string =>
+    typeof value === 'string' ? value : ((value as { message?: string } | null)?.message ?? JSON.stringify(value));
+  return {
+    time: String(time),
+    event: {
       level: LEVELS[Number(level)] ?? 'info',
       message: String(msg),
       context: Object.fromEntries(Object.entries(context).map(([key, value]) => [key, text(value)])),
-    });
-  });
+    },
+  };
 }

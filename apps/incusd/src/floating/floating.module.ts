@@ -7,9 +7,11 @@ import { FloatingClaims } from './floating-claims.js';
 import { FloatingLeases } from './floating-leases.js';
 import { FloatingWishes } from './floating-wishes.js';
 import { FloatingReconciler } from './floating.reconciler.js';
+import { FloatingController } from './floating.controller.js';
 
 @Module({
   imports: [NetworksModule, ServerModule],
+  controllers: [FloatingController],
   providers: [AddressTasks, ApiRules, FloatingClaims, FloatingLeases, FloatingReconciler, FloatingWishes],
 })
 export class FloatingModule {}

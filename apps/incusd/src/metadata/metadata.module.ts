@@ -1,5 +1,6 @@
 import { Module } from '@nestjs/common';
 import { MetadataController } from './metadata.controller.js';
+import { DriversController } from './drivers.controller.js';
 
-@Module({ controllers: [MetadataController] })
+@Module({ controllers: [MetadataController, DriversController] })
 export class MetadataModule {}

@@ -86,6 +86,7 @@ class WireDriver implements NetworkDriver {
 const WIRE: NetworkType = {
   ...{ name: 'wire', code: 200, title: 'Wire networks', nicType: 'bridged', memberKeys: ['wire.endpoint'] },
   ...{ nicRoutesOnHost: true, nicFiltersOnHost: true },
+  guide: { label: 'Wire', summary: 'For tests.', manual: 'networks/networks' },
   capabilities: {
     hostInterface: 'own',
     exclusiveParent: false,

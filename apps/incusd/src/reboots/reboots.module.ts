@@ -7,10 +7,12 @@ import { RebootReadiness } from './reboot-readiness.js';
 import { RebootSteps } from './reboot-steps.js';
 import { RebootsController } from './reboots.controller.js';
 import { RebootsService } from './reboots.service.js';
+import { ServerRebootController } from './server-reboot.controller.js';
+import { ServerReboot } from './server-reboot.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, StorageModule],
-  controllers: [RebootsController],
-  providers: [OwnReboot, RebootReadiness, RebootSteps, RebootsService],
+  controllers: [RebootsController, ServerRebootController],
+  providers: [OwnReboot, RebootReadiness, RebootSteps, RebootsService, ServerReboot],
 })
 export class RebootsModule {}

@@ -87,4 +87,10 @@ export const OWN: readonly string[] = [
   'x_stacks',
   // `X-Incus-write: x-replace`: an interrupted upload of a file leaves the old one.
   'x_file_replace',
+  // `/1.0/x-host`: disks with SMART, interfaces, the daemon's log, and the reboot of a single server.
+  'x_host',
+  // `/1.0/metadata/x-drivers`, and `x-capabilities` below a pool.
+  'x_drivers',
+  // `/1.0/x-health/meshes` and `/1.0/x-floating-addresses`.
+  'x_mesh_state',
 ];

@@ -22,13 +22,16 @@ import { ServerConfigUpdate } from './server-config-update.service.js';
 import { EnvironmentService } from './environment.service.js';
 import { BucketsModule } from '../buckets/buckets.module.js';
 import { ClockController } from './clock.controller.js';
+import { HostController } from './host/host.controller.js';
+import { HostDisksService } from './host/host-disks.service.js';
 
 @Module({
   imports: [BucketsModule, DriversModule, NetworksModule],
-  controllers: [ServerController, InternalController, DoctorController, ClockController],
+  controllers: [ServerController, InternalController, DoctorController, ClockController, HostController],
   providers: [
     DiskWatch,
     DoctorService,
+    HostDisksService,
     ServerService,
     ServerConfigService,
     ServerConfigUpdate,

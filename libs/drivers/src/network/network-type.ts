@@ -1,4 +1,5 @@
 import type { NetworkTypeFacts } from '@incus/api/networks/network-types.js';
+import type { NetworkTypeGuide } from '@incus/api/server/drivers.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import type { OvsdbRemote } from '../ovsdb/ovsdb-connection.js';
 import type { MeshAccess } from './config/mesh-spec.js';
@@ -10,6 +11,8 @@ import { type KeyRules } from '@incus/api/values/key-rules.js';
 export interface NetworkType extends NetworkTypeFacts {
   /** Heading of its keys in the manual. */
   readonly title: string;
+  /** For the console. */
+  readonly guide: NetworkTypeGuide;
   readonly capabilities: NetworkCapabilities;
   /** Its configuration keys for `GET /1.0/metadata/configuration`, without `user.*`. `NAME` stands for a name that the user chooses. */
   readonly keys: { readonly checks: KeyRules; readonly texts: KeyTexts };

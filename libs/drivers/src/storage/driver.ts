@@ -1,3 +1,4 @@
+import type { StorageDriverGuide } from '@incus/api/server/drivers.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import type { Clock } from '@incus/base/clock.js';
 import type { Probes } from '../host/checks/host-check.js';
@@ -38,6 +39,8 @@ export interface StorageDriverDefinition {
   readonly name: string;
   /** Reported in `storage_supported_drivers`: the driver's pools are on the network. */
   readonly remote: boolean;
+  /** For the console's form for a new pool. */
+  readonly guide: StorageDriverGuide;
   /** The driver's own keys. Each volume key is also accepted by pools, as `volume.KEY`. */
   readonly poolKeys: DriverKeys;
   readonly volumeKeys: DriverKeys;

@@ -1,3 +1,4 @@
+import type { PoolAbilities } from '@incus/api/server/drivers.js';
 import { BTRFS } from './btrfs/btrfs.driver.js';
 import { CEPHFS } from './cephfs/cephfs.driver.js';
 import { CEPHOBJECT } from './cephobject/cephobject.driver.js';
@@ -34,3 +35,10 @@ export const isExclusivePool = ({ driver, config }: Pick<PoolSpec, 'driver' | 'c
 /** Whether a pool is exclusive, and no member can take a volume from a host that still runs. Its holder has to let go. */
 export const needsSurrender = (pool: Pick<PoolSpec, 'driver' | 'config'>): boolean =>
   isExclusivePool(pool) && STORAGE_DRIVERS.get(pool.driver)?.capabilities(pool.config).fences !== true;
+
+/** What clients may offer for a pool. */
+export function abilitiesOf(pool: Pick<PoolSpec, 'driver' | 'config'>): PoolAbilities {
+  const [shared, volumes] = [isSharedPool(pool), holdsVolumes(pool)];
+  const instances = volumes && STORAGE_DRIVERS.get(pool.driver)?.capabilities(pool.config).onlyFileVolumes !== true;
+  return { shared, instances, volumes, buckets: !volumes ? 'gateway' : shared ? 'none' : 'daemon' };
+}

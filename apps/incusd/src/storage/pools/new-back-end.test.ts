@@ -62,6 +62,7 @@ const backEnd: TreeBackEnd = {
 const TINY: StorageDriverDefinition = {
   name: 'tiny',
   remote: true,
+  guide: { label: 'Tiny', summary: 'For tests.', rank: 90, sources: [], deletion: 'Nothing stays.' },
   poolKeys: { rules: { 'tiny.everywhere': admin(optional(isBool)) }, texts: { 'tiny.everywhere': ['All members see the pool.'] } },
   volumeKeys: { rules: { 'tiny.fast': safe(optional(isBool)) }, texts: { 'tiny.fast': ['Puts the volume on fast disks.'] } },
   capabilities: (config) => ({ shared: config['tiny.everywhere'] === 'true', cachesImages: true, listsImages: false }),

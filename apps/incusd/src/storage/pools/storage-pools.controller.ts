@@ -40,6 +40,11 @@ export class StoragePoolsController {
     return sync(pool, storagePoolEtag(pool));
   }
 
+  @Get(':pool/x-capabilities')
+  async capabilities(@CallerOf caller: Caller, @PathName('pool') name: string): Promise<Reply> {
+    return sync(await this.pools.abilities(caller, name));
+  }
+
   @Put(':pool')
   async put(
     @CallerOf caller: Caller,

@@ -34,6 +34,8 @@ import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import { checkedPoolChange, checkNewPool, requireReachableBuckets, requireUnusedPool } from './pool-checks.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
+import type { PoolAbilities } from '@incus/api/server/drivers.js';
+import { abilitiesOf } from '@incus/drivers/storage/registry.js';
 
 /** The status of a pool that is unusable on the member that answers. */
 const UNAVAILABLE = 'Unavailable';
@@ -73,6 +75,14 @@ export class StoragePoolsService {
       if (findProject(view, caller.project) === undefined) throw notFound('Failed getting project: Project not found');
       if (!isShown(view, caller, name)) throw notFound('Storage pool not found');
       return this.render(caller, view, getStoragePool(view, this.mounts.memberId(view), name), target);
+    });
+  }
+
+  /** They depend on the configuration, which not every caller may see. */
+  async abilities(caller: Caller, name: string): Promise<PoolAbilities> {
+    return this.store.read((view) => {
+      if (!isShown(view, caller, name)) throw notFound('Storage pool not found');
+      return abilitiesOf(getStoragePool(view, this.mounts.memberId(view), name));
     });
   }
 

@@ -42,7 +42,7 @@ const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
   ['kmod', /^modprobe$/],
   ['apparmor', /^(apparmor_parser|aa-exec)$/],
   ['mount', /^(u?mount|losetup)$/],
-  ['util-linux', /^(blkdiscard|blkid|choom|findmnt|flock|ionice|nsenter|prlimit|setpriv|taskset|unshare|wipefs)$/],
+  ['util-linux', /^(blkdiscard|blkid|choom|findmnt|flock|ionice|lsblk|nsenter|prlimit|setpriv|taskset|unshare|wipefs)$/],
 ];
 
 /** The Debian package that has a program. */

@@ -9,6 +9,7 @@ import { BridgeDriver } from './bridge.driver.js';
 export const BRIDGE: NetworkType = {
   ...INCUS_NETWORK_TYPES.bridge,
   title: 'Bridge networks',
+  guide: { label: 'Bridge', summary: 'A private network on each host, with DHCP and DNS.', manual: 'networks/networks' },
   capabilities: {
     hostInterface: 'own',
     exclusiveParent: false,

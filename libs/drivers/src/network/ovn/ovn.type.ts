@@ -9,6 +9,7 @@ import { OvnDriver } from './ovn.driver.js';
 export const OVN: NetworkType = {
   ...INCUS_NETWORK_TYPES.ovn,
   title: 'OVN networks',
+  guide: { label: 'OVN', summary: 'One private network across all members. OVN must be set up.', manual: 'networks/ovn' },
   capabilities: {
     hostInterface: 'none',
     exclusiveParent: false,

@@ -20,21 +20,22 @@ const CAPABILITIES: NetworkCapabilities = {
   peering: false,
 };
 
-const parentType = (name: ParentNetworkType, title: string): NetworkType => ({
+const parentType = (name: ParentNetworkType, label: string, summary: string): NetworkType => ({
   ...INCUS_NETWORK_TYPES[name],
-  title,
+  title: `${label} networks`,
+  guide: { label, summary, manual: 'networks/networks' },
   capabilities: CAPABILITIES,
   keys: { checks: PARENT_RULES[name], texts: PARENT_TEXTS[name] },
   externalInterfaces: (config) => [parentInterface(config)],
   createDriver: ({ networksDir }) => new ParentDriver(name, networksDir),
 });
 
-export const MACVLAN = parentType('macvlan', 'Macvlan networks');
+export const MACVLAN = parentType('macvlan', 'Macvlan', "Instances are directly on a host interface's network. The host cannot reach them.");
 
-export const SRIOV = parentType('sriov', 'SR-IOV networks');
+export const SRIOV = parentType('sriov', 'SR-IOV', 'Each NIC is a virtual function of a network card.');
 
 export const PHYSICAL: NetworkType = {
-  ...parentType('physical', 'Physical networks'),
+  ...parentType('physical', 'Physical', 'A host interface as the uplink of OVN networks, or for one instance.'),
   capabilities: { ...CAPABILITIES, exclusiveParent: true, canBeUplink: true },
   keys: {
     checks: { ...PARENT_RULES.physical, ...keysBelow('bgp.peers', BGP_PEER_RULES) },

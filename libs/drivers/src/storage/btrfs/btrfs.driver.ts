@@ -7,6 +7,7 @@ import { TreeCopier } from '../trees/tree-copy.js';
 import { BtrfsBackEnd } from './btrfs-back-end.js';
 import { BtrfsStreams } from './btrfs-streams.js';
 import { admin, safe } from '@incus/api/values/key-rules.js';
+import { IN_LOOP_FILE, ON_DISK, onExisting } from '../config/pool-sources.js';
 
 /**
  * Pools on btrfs. A volume is a subvolume, and a snapshot is a read-only one. An image is unpacked once into a read-only subvolume, and
@@ -15,6 +16,10 @@ import { admin, safe } from '@incus/api/values/key-rules.js';
 export const BTRFS: StorageDriverDefinition = {
   name: 'btrfs',
   remote: false,
+  guide: {
+label: 'Btrfs', summary: 'Instant snapshots and copies, and size limits.', rank: 20,
+sources: [ON_DISK, IN_LOOP_FILE, onExisting('A directory on btrfs, or a partition', 'A partition is formatted.')],
+deletion: 'A loop file is deleted. A disk keeps its emptied file system, and a directory stays.' },
   poolKeys: {
     rules: { size: admin(optional(isSize)), 'btrfs.create_options': admin(oneLine), 'btrfs.mount_options': admin(anything) },
     texts: {

@@ -22,6 +22,7 @@ import { CephfsVolumes } from './cephfs-volumes.js';
 import { ContentChanges } from './content-changes.js';
 import { MountedPools } from './mounted-pools.js';
 import { NewTrees } from './new-trees.js';
+import { CEPHFS_GUIDE } from '../ceph/ceph-guides.js';
 
 const TOOLS = ['ceph', 'rbd', 'mount.ceph', 'setfattr', 'getfattr'];
 
@@ -29,6 +30,7 @@ const TOOLS = ['ceph', 'rbd', 'mount.ceph', 'setfattr', 'getfattr'];
 export const CEPHFS: StorageDriverDefinition = {
   name: DRIVER_NAME,
   remote: true,
+  guide: CEPHFS_GUIDE,
   poolKeys: CEPHFS_POOL_KEYS,
   volumeKeys: { rules: {}, texts: {} },
   capabilities: () => ({ shared: true, onlyFileVolumes: true, cachesImages: false, listsImages: false }),

@@ -6,11 +6,13 @@ import { bucketUrl, CLUSTER, POOL_KEYS, PREFIX } from './cephobject-keys.js';
 import { CephObjectPools } from './cephobject-pools.js';
 import { PROGRAM } from './radosgw-admin.js';
 import { RadosgwBuckets } from './radosgw-buckets.js';
+import { CEPHOBJECT_GUIDE } from '../ceph/ceph-guides.js';
 
 /** Pools of buckets in Ceph's S3 gateway. */
 export const CEPHOBJECT: StorageDriverDefinition = {
   name: 'cephobject',
   remote: true,
+  guide: CEPHOBJECT_GUIDE,
   poolKeys: POOL_KEYS,
   volumeKeys: { rules: {}, texts: {} },
   capabilities: () => ({ shared: true, cachesImages: false, listsImages: false }),

@@ -8,11 +8,16 @@ import { TreeCopier } from '../trees/tree-copy.js';
 import { isThin } from './logical-volumes.js';
 import { LvmBackEnd } from './lvm-back-end.js';
 import { LVM_POOL_KEYS, LVM_VOLUME_KEYS } from './lvm-keys.js';
+import { IN_LOOP_FILE, ON_DISK, onExisting } from '../config/pool-sources.js';
 
 /** Pools on LVM, with the same logical volumes as stock Incus. */
 export const LVM: StorageDriverDefinition = {
   name: 'lvm',
   remote: false,
+  guide: {
+label: 'LVM', summary: 'A logical volume for each volume, with thin snapshots.', rank: 40,
+sources: [ON_DISK, IN_LOOP_FILE, onExisting('An existing volume group, or a partition', 'The name of the group. A partition is formatted.')],
+deletion: 'Its thin pool, volume group and loop file are deleted, unless other volumes are in them. A group that was reused by force stays.' },
   poolKeys: LVM_POOL_KEYS,
   volumeKeys: LVM_VOLUME_KEYS,
   // Without a thin pool, an unpacked image would reserve a whole volume and share none of it.

@@ -7,6 +7,7 @@ import { TreeDriver } from '../tree-driver/tree.driver.js';
 import { TreeCopier } from '../trees/tree-copy.js';
 import { LvmClusterBackEnd } from './lvmcluster-back-end.js';
 import { LVMCLUSTER_POOL_KEYS, LVMCLUSTER_VOLUME_KEYS } from './lvmcluster-keys.js';
+import { onExisting } from '../config/pool-sources.js';
 
 const TOOLS = ['lvm', 'lvmlockctl', 'sanlock'];
 
@@ -14,6 +15,10 @@ const TOOLS = ['lvm', 'lvmlockctl', 'sanlock'];
 export const LVMCLUSTER: StorageDriverDefinition = {
   name: 'lvmcluster',
   remote: true,
+  guide: {
+label: 'Shared LVM', summary: 'On a SAN disk that all members see. Each member needs lvmlockd and sanlock.', rank: 80,
+sources: [onExisting('A shared disk or volume group', 'Such as /dev/disk/by-id/wwn-0x6001405. A disk is formatted.')],
+deletion: 'The empty volume group stays on the shared disk.' },
   poolKeys: LVMCLUSTER_POOL_KEYS,
   volumeKeys: LVMCLUSTER_VOLUME_KEYS,
   capabilities: () => ({ shared: true, exclusive: true, lendsDisks: true, cachesImages: false, listsImages: false }),

@@ -9,6 +9,7 @@ import { TreeCopier } from '../trees/tree-copy.js';
 import { rbdBus } from './kernel-devices.js';
 import { RbdBackEnd } from './rbd-back-end.js';
 import { RBD_POOL_KEYS, RBD_VOLUME_KEYS } from './rbd-keys.js';
+import { RBD_GUIDE } from '../ceph/ceph-guides.js';
 
 const TOOLS = ['ceph', 'rbd', 'rados'];
 
@@ -16,6 +17,7 @@ const TOOLS = ['ceph', 'rbd', 'rados'];
 export const CEPH: StorageDriverDefinition = {
   name: 'ceph',
   remote: true,
+  guide: RBD_GUIDE,
   poolKeys: RBD_POOL_KEYS,
   volumeKeys: RBD_VOLUME_KEYS,
   capabilities: () => ({

@@ -8,6 +8,7 @@ import { TreeCopier } from '../trees/tree-copy.js';
 import { ZfsBackEnd } from './zfs-back-end.js';
 import { ZFS_POOL_KEYS, ZFS_VOLUME_KEYS } from './zfs-keys.js';
 import { ZfsStreams } from './zfs-streams.js';
+import { IN_LOOP_FILE, ON_DISK, onExisting } from '../config/pool-sources.js';
 
 const MODULE_ADVICE = 'Install the package "zfs-dkms" and the headers of the running kernel';
 
@@ -15,6 +16,10 @@ const MODULE_ADVICE = 'Install the package "zfs-dkms" and the headers of the run
 export const ZFS: StorageDriverDefinition = {
   name: 'zfs',
   remote: false,
+  guide: {
+label: 'ZFS', summary: 'Instant snapshots and copies, size limits and compression.', rank: 10,
+sources: [ON_DISK, IN_LOOP_FILE, onExisting('An existing ZFS pool, or several disks', 'An empty ZFS pool or dataset, or such as mirror=/dev/sdb,/dev/sdc.')],
+deletion: 'Its ZFS pool or dataset is destroyed, also one that existed before. A loop file is deleted.' },
   poolKeys: ZFS_POOL_KEYS,
   volumeKeys: ZFS_VOLUME_KEYS,
   capabilities: () => ({ shared: false, cachesImages: true, listsImages: true }),
