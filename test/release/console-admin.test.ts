@@ -92,13 +92,14 @@ withBrowser('administration in the console', () => {
       }
     });
 
-    test('an upgrade outlives the restart of the daemon that serves the page', async () => {
+    test('task 30: Upgrade: it outlives the restart of the daemon that serves the page', async () => {
       await admin.go('/upgrade');
       await admin.click('Start upgrade');
       await admin.page.getByLabel('Keep the way back until I finalize').check();
       await admin.submit();
       await admin.page.locator('pre').getByText('Unpacking').waitFor();
       await admin.inspect('upgrade-running');
+      await admin.sees('Upgrading this server');
       await daemon.stop();
       await daemon.launch();
       writeFileSync(join(daemon.dir, 'installed'), '');
@@ -164,7 +165,7 @@ withBrowser('administration in the console', () => {
       await admin.inspect('overview');
     });
 
-    test('a join token is shown in the command for the new server, and is revoked', async () => {
+    test('task 27: Add a member: a join token is shown in the command for the new server, and is revoked', async () => {
       await admin.click('Cluster');
       await admin.click('Add member');
       await admin.fill('Name of the new member', 'm4');
@@ -179,7 +180,7 @@ withBrowser('administration in the console', () => {
       expect(ok('cluster', 'list-tokens', '--format=csv')).toBe('');
     });
 
-    test('an evacuation shows its plan first, health reports it, and a restore undoes it', async () => {
+    test('task 28: Evacuate and restore: an evacuation shows its plan first, health reports it, and a restore undoes it', async () => {
       await admin.click('m3');
       await admin.sees('Load average');
       await admin.inspect('member');
@@ -258,7 +259,7 @@ withBrowser('administration in the console', () => {
       });
     });
 
-    test('an operator of one project logs in by a link from the console, and sees quotas instead of members', async () => {
+    test('task 31: Invite a colleague: an operator of one project logs in by a link from the console, and sees quotas instead of members', async () => {
       ok('project', 'create', 'shop', '--config=limits.instances=5', '--config=features.profiles=false');
       ok('create', '--empty', 'cart', '--project=shop');
       await admin.click('Groups');
@@ -289,7 +290,7 @@ withBrowser('administration in the console', () => {
       expect(ok('auth', 'login', 'list')).not.toContain('carol');
     });
 
-    test('an API token is shown once, and is deleted', async () => {
+    test('task 32: API token: it is shown once, and is deleted', async () => {
       await admin.click('API tokens');
       await admin.click('Create token');
       await admin.fill('Name', 'ci');

@@ -232,7 +232,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.click('Create forward');
     await admin.select('Member', 'm2');
     await admin.fill('Ports', '80');
-    await admin.fill('Target address', '10.20.0.10');
+    await admin.select('Target', 'web (10.20.0.10)');
     await admin.fill('Target ports', '8080');
     await admin.fill('Listen address', '192.0.2.11');
     await runEqualCommand();
@@ -245,7 +245,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.fill('Ports', '443');
     await admin.inspect('forward-edit');
     await admin.submit();
-    await admin.sees('TCP 443 → 10.20.0.10');
+    await admin.sees('TCP 443 → web (10.20.0.10)');
     await admin.inspect('forwards');
     await admin.choose('Actions for 192.0.2.11', 'Delete');
     await admin.submit();
@@ -347,7 +347,7 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.go('/storage/local');
     await admin.click('Create volume');
     await admin.fill('Name', 'data');
-    await admin.fill('Size in GiB', '2');
+    await admin.fill('Size', '2');
     await admin.select('Member', 'm2');
     await admin.submit();
     await admin.sees('Not attached');

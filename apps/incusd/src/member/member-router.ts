@@ -37,7 +37,17 @@ const NOT_PASSED_ON = new Set([
 const DEFINED_ANYWHERE = new Set(['storage-pools', 'networks']);
 
 /** The server itself (no name) and its collections that each member answers for itself. */
-const OF_A_MEMBER = new Set(['', 'resources', 'metrics', 'x-clock', 'x-doctor', 'x-host', 'x-notification-targets', 'x-upgrade', 'x-usage']);
+const OF_A_MEMBER = new Set([
+  '',
+  'resources',
+  'metrics',
+  'x-clock',
+  'x-doctor',
+  'x-host',
+  'x-notification-targets',
+  'x-upgrade',
+  'x-usage',
+]);
 
 /** What was read of a connection after the headers: the first bytes of the new protocol, or the body of a POST. */
 interface FirstBytes {
@@ -183,7 +193,8 @@ export class MemberRouter {
 
   /** Alone it has nobody to ask, but what is meant for another member it must not do itself. @throws Fault `not-found` */
   private refuseTarget(target: string, collection: string, name: string | undefined): void {
-    const isOfServer = name === undefined || ['x-host', 'x-upgrade'].includes(collection) || (collection === 'x-usage' && name === 'server');
+    const isOfServer =
+      name === undefined || ['x-host', 'x-upgrade'].includes(collection) || (collection === 'x-usage' && name === 'server');
     const hasMembers = isOfServer
       ? OF_A_MEMBER.has(collection)
       : DEFINED_ANYWHERE.has(collection) || collection === 'x-backup-repositories';

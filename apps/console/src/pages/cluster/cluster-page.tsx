@@ -1,6 +1,8 @@
-import { CircleFadingArrowUp, Copy, Network, Plus } from 'lucide-react';
+import { CircleFadingArrowUp, Copy, Network, Plus, Power } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { ClusterMember } from '@incus/api/cluster/cluster.js';
+import { path } from '@incus/client/calls.js';
+import { usePathParameters } from '../../api/location.js';
 import { useMay, useSession } from '../../api/session.js';
 import { countOf } from '../../text/format.js';
 import { readableMessage } from '../../text/members.js';
@@ -8,15 +10,19 @@ import { Button, ButtonLink } from '../../ui/button.js';
 import { openDialog } from '../../ui/dialog.js';
 import { Menu } from '../../ui/menu.js';
 import { Loaded, Notice } from '../../ui/notice.js';
-import { Card, Page } from '../../ui/page.js';
+import { Card, Page, Tabs } from '../../ui/page.js';
+import { ApiAddress } from '../networks/api-address.js';
 import { hasReplication } from '../replication/replication.js';
 import { HostOverview } from './host-overview.js';
+import { HostTab, useHostTabs } from './host-tabs.js';
 import { aloneOf, isWell, useMemberList } from './hosts.js';
 import { AddMember, EnableClustering, JOIN_TOKENS } from './join-dialogs.js';
 import { useLoads } from './loads.js';
 import { maintenanceOf, removalOf } from './member-actions.js';
 import { HostStatus, MembersTable } from './members-table.js';
 import { OpenTokens } from './open-tokens.js';
+import { RebootMembers, rebootOf, RebootServer } from './reboot-dialogs.js';
+import { RebootProgress } from './reboot-progress.js';
 
 const UPGRADE = (
   <ButtonLink to="/upgrade" icon={CircleFadingArrowUp}>
@@ -30,9 +36,14 @@ export function ClusterPage(): ReactNode {
 
 function SingleServer(): ReactNode {
   const host = aloneOf(useSession().server);
+  const [{ tab }, tabs] = [usePathParameters('tab'), useHostTabs()];
+  const current = tabs.find(({ id }) => id === tab)?.id ?? '';
   const actions = useMay()('server', 'can_edit') && (
     <>
       {UPGRADE}
+      <Button icon={Power} onClick={() => openDialog(<RebootServer name={host.server_name} />)}>
+        Reboot
+      </Button>
       <Button icon={Network} onClick={() => openDialog(<EnableClustering />)}>
         Enable clustering
       </Button>
@@ -46,7 +57,10 @@ function SingleServer(): ReactNode {
       manual="clusters/clusters"
       actions={actions}
     >
-      <HostOverview host={host} />
+      {tabs.length > 0 && (
+        <Tabs base={path`/cluster/${host.server_name}`} current={current} tabs={[{ id: '', title: 'Overview' }, ...tabs]} />
+      )}
+      {current === '' ? <HostOverview host={host} /> : <HostTab host={host} tab={current} />}
     </Page>
   );
 }
@@ -63,6 +77,11 @@ function Cluster(): ReactNode {
       )}
       {isAdministrator && UPGRADE}
       {isAdministrator && (
+        <Button icon={Power} onClick={() => openDialog(<RebootMembers />)}>
+          Rolling reboot
+        </Button>
+      )}
+      {isAdministrator && (
         <Button tone="primary" icon={Plus} onClick={() => openDialog(<AddMember />)}>
           Add member
         </Button>
@@ -71,8 +90,10 @@ function Cluster(): ReactNode {
   );
   return (
     <Page title="Cluster" description={members.data && countOf(members.data.length, 'member')} manual="clusters/clusters" actions={actions}>
+      {isAdministrator && <RebootProgress />}
       <Loaded query={members}>{(rows) => <Members members={rows} isAdministrator={isAdministrator} />}</Loaded>
       {isAdministrator && <OpenTokens kind={JOIN_TOKENS} />}
+      {isAdministrator && <ApiAddress />}
     </Page>
   );
 }
@@ -105,7 +126,10 @@ function Members({
             isAdministrator && {
               title: 'Actions',
               cell: (host) => (
-                <Menu label={`Actions for ${host.server_name}`} entries={[maintenanceOf(host), members.length > 1 && removalOf(host)]} />
+                <Menu
+                  label={`Actions for ${host.server_name}`}
+                  entries={[maintenanceOf(host), rebootOf(host), members.length > 1 && removalOf(host)]}
+                />
               ),
             },
           ]}

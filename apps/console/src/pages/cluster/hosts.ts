@@ -1,7 +1,7 @@
 import type { UseQueryResult } from '@tanstack/react-query';
 import type { ClusterMember } from '@incus/api/cluster/cluster.js';
 import type { Server } from '@incus/api/server/server.js';
-import { path } from '@incus/client/calls.js';
+import { appendQuery, path } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
 import { useSession } from '../../api/session.js';
 import { sentenceOf } from '../../text/format.js';
@@ -24,6 +24,8 @@ export const aloneOf = ({ environment }: Server): Host => ({
 export const memberUrl = (name: string): string => path`/1.0/cluster/members/${name}`;
 export const hostPage = ({ isAlone, server_name }: Host): string => (isAlone ? '/cluster' : path`/cluster/${server_name}`);
 export const targetOf = ({ isAlone, server_name }: Host): string | undefined => (isAlone ? undefined : server_name);
+export const hostUrl = (host: Host, url: string): string => appendQuery(url, { target: targetOf(host) });
+
 /** In its own database, and as the location of its instances, a single server is called `none`. */
 export const locationOf = (host: Host): string => targetOf(host) ?? 'none';
 

@@ -18,10 +18,13 @@ import { Empty, Loaded, Loading, Notice } from '../../ui/notice.js';
 import { Card, Page, Tabs } from '../../ui/page.js';
 import { ClusterPage } from './cluster-page.js';
 import { HostOverview } from './host-overview.js';
+import { HostTab, useHostTabs } from './host-tabs.js';
 import { hostPage, isWell, memberUrl, rolesOf } from './hosts.js';
 import { InstanceRows } from './instance-rows.js';
 import { maintenanceOf, removalOf, restoreOf } from './member-actions.js';
 import { HostStatus } from './members-table.js';
+import { rebootOf } from './reboot-dialogs.js';
+import { RebootProgress } from './reboot-progress.js';
 
 const MemberConfiguration = lazyComponent(async () => (await import('./member-configuration.js')).MemberConfiguration);
 
@@ -29,8 +32,8 @@ const PARENT = { title: 'Cluster', to: '/cluster' };
 const TABS = [
   { id: '', title: 'Overview' },
   { id: 'instances', title: 'Instances' },
-  { id: 'configuration', title: 'Configuration' },
 ];
+const CONFIGURATION = { id: 'configuration', title: 'Configuration' };
 
 export function MemberPage(): ReactNode {
   const { member: name, tab } = usePathParameters('member', 'tab');
@@ -47,6 +50,7 @@ export function MemberPage(): ReactNode {
       description={member?.description}
       actions={member && isAdministrator && <Actions member={member} />}
     >
+      {isAdministrator && <RebootProgress of={name} />}
       <Loaded query={query}>{(loaded) => <Content member={loaded} tab={tab} />}</Loaded>
     </Page>
   );
@@ -80,6 +84,7 @@ function Actions({ member }: { readonly member: ClusterMember }): ReactNode {
           // A failed evacuation leaves the member online, and some of its instances elsewhere.
           member.status === 'Online' && !isSilent(member) && { ...restoreOf(name), label: 'Bring evacuated instances back' },
           { label: 'Rename', icon: Pencil, onAction: () => openDialog(rename) },
+          rebootOf(member),
           removalOf(member),
         ]}
       />
@@ -88,14 +93,16 @@ function Actions({ member }: { readonly member: ClusterMember }): ReactNode {
 }
 
 function Content({ member, tab }: { readonly member: ClusterMember; readonly tab: string }): ReactNode {
-  const current = TABS.find(({ id }) => id === tab)?.id ?? '';
+  const tabs = [...TABS, ...useHostTabs(), CONFIGURATION];
+  const current = tabs.find(({ id }) => id === tab)?.id ?? '';
   const facts = { Roles: rolesOf(member), Groups: member.groups.join(', '), 'Failure domain': member.failure_domain };
   return (
     <>
       {!isWell(member) && <Notice tone={member.status === 'Offline' ? 'bad' : 'warning'}>{readableMessage(member.message)}</Notice>}
-      <Tabs base={hostPage(member)} current={current} tabs={TABS} />
+      <Tabs base={hostPage(member)} current={current} tabs={tabs} />
       {current === '' && <HostOverview host={member} facts={facts} />}
       {current === 'instances' && <Instances member={member.server_name} />}
+      <HostTab host={member} tab={current} />
       <Suspense fallback={<Loading />}>{current === 'configuration' && <MemberConfiguration name={member.server_name} />}</Suspense>
     </>
   );

@@ -75,7 +75,11 @@ function Obstacles({ plan: { state, problems } }: { readonly plan: UpgradePlan }
 
 function Outcome({ run: { end, done } }: { readonly run: UpgradeRun }): ReactNode {
   if (end === undefined)
-    return <Notice>Keep this tab open: it leads the upgrade. If you close it, start the upgrade again to resume.</Notice>;
+    return (
+      <Notice>
+        You can use other pages, but keep this browser tab open: it leads the upgrade. If you close it, start the upgrade again to resume.
+      </Notice>
+    );
   if ('summary' in end)
     return (
       <Notice tone="good" action={done.size > 0 && <Button onClick={() => location.reload()}>Load the new console</Button>}>

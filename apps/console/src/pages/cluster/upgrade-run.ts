@@ -1,8 +1,8 @@
 import { RollingUpgrade, UPGRADE_DEFAULTS, type UpgradePlan } from '@incus/client/rolling-upgrade.js';
 import { Cell } from '../../api/cell.js';
 import { client } from '../../api/client.js';
-import { notify } from '../../api/notifications.js';
-import { refreshQueries } from '../../api/queries.js';
+import { countOf } from '../../text/format.js';
+import { startTask, type TaskContext } from '../../tray/tasks.js';
 
 export interface UpgradeRun {
   readonly plan: UpgradePlan;
@@ -26,24 +26,29 @@ export const rolling = new RollingUpgrade(client, {
     change(phase === 'begun' ? { current: name } : { current: undefined, done: new Map(upgradeRun.get()?.done).set(name, release) }),
 });
 
-const askBeforeLeaving = (event: BeforeUnloadEvent): void => event.preventDefault();
-
 /** Resolves when the upgrade has begun. @throws Error if the plan has problems by now */
 export async function startUpgrade(): Promise<void> {
   const plan = await rolling.checkedPlan();
   upgradeRun.set({ plan, done: new Map() });
-  void lead(plan);
+  // The members cannot stop in the middle of their commands.
+  void startTask({ title: 'Upgrade', link: '/upgrade', canCancel: false, run: (task) => lead(plan, task) });
 }
 
-async function lead(plan: UpgradePlan): Promise<void> {
-  addEventListener('beforeunload', askBeforeLeaving);
-  const end = await rolling.run(plan).then(
-    (summary) => ({ summary }),
-    (error: unknown) => ({ error }),
-  );
-  removeEventListener('beforeunload', askBeforeLeaving);
-  change({ end });
-  if (!location.pathname.endsWith('/upgrade'))
-    notify('error' in end ? 'The upgrade has stopped. Its page says why' : end.summary, 'error' in end ? 'warning' : 'good');
-  await refreshQueries('actions');
+async function lead(plan: UpgradePlan, { progress }: TaskContext): Promise<void> {
+  const unsubscribe = upgradeRun.subscribe(() => {
+    const { current, done } = upgradeRun.get()!;
+    if (current !== undefined)
+      progress(
+        current === '' ? 'Upgrading this server' : `Upgrading ${current}, ${done.size + 1} of ${countOf(plan.steps.length, 'member')}`,
+        done.size / plan.steps.length,
+      );
+  });
+  try {
+    change({ end: { summary: await rolling.run(plan) } });
+  } catch (error) {
+    change({ end: { error } });
+    throw error;
+  } finally {
+    unsubscribe();
+  }
 }

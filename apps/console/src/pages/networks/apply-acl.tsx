@@ -2,6 +2,7 @@ import { type ReactNode, useState } from 'react';
 import type { NetworkAcl } from '@incus/api/networks/network-acl.js';
 import type { Network } from '@incus/api/networks/network.js';
 import { path } from '@incus/client/calls.js';
+import { useNetworkTypes } from '../../api/drivers.js';
 import { useApi } from '../../api/queries.js';
 import { update } from '../../api/requests.js';
 import { useProjectUrl, useSession } from '../../api/session.js';
@@ -19,7 +20,8 @@ export function ApplyAcl({ acl }: { readonly acl: NetworkAcl }): ReactNode {
   const inProject = useProjectUrl();
   const query = useApi<Network[]>(inProject('/1.0/networks', { recursion: 1 }));
   const [wanted, setWanted] = useState<ReadonlyMap<string, boolean>>(new Map());
-  const networks = (query.data ?? []).filter(isRouted);
+  const typeOf = useNetworkTypes();
+  const networks = (query.data ?? []).filter((network) => isRouted(typeOf(network)));
   const has = (network: Network): boolean => aclsOf(network).includes(acl.name);
   const wants = (network: Network): boolean => wanted.get(network.name) ?? has(network);
   const changed = networks.filter((network) => wants(network) !== has(network));

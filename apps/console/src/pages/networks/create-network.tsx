@@ -3,6 +3,7 @@ import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
 import type { Network } from '@incus/api/networks/network.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { path } from '@incus/client/calls.js';
+import { useDrivers, useNetworkTypes } from '../../api/drivers.js';
 import { useNavigate } from '../../api/location.js';
 import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
@@ -10,21 +11,11 @@ import { useProjectUrl, useSession } from '../../api/session.js';
 import { flag, incus, projectFlag } from '../../text/commands.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { Checkbox, Select, TextField } from '../../ui/fields.js';
+import { Problem } from '../../ui/notice.js';
 import { hasFeature, useOtherProject } from '../objects/inherited.js';
 import { MemberFields, useServers } from '../objects/member-fields.js';
 import { creationOf, type MemberValues } from '../objects/member-values.js';
-import { isRouted } from './network.js';
-
-const TYPES = [
-  { value: 'bridge', label: 'Bridge', about: 'A private network on each host, with DHCP and DNS.' },
-  { value: 'mesh', label: 'Mesh', about: 'One private network across all members, with DHCP and DNS. It needs no further service.' },
-  { value: 'ovn', label: 'OVN', about: 'One private network across all members. OVN must be set up.' },
-  { value: 'macvlan', label: 'Macvlan', about: "Instances are directly on a host interface's network. The host cannot reach them." },
-  { value: 'sriov', label: 'SR-IOV', about: 'Each NIC is a virtual function of a network card.' },
-  { value: 'physical', label: 'Physical', about: 'A host interface as the uplink of OVN networks, or for one instance.' },
-];
-
-const PROJECT_TYPES = TYPES.filter(({ value }) => value === 'mesh' || value === 'ovn');
+import { ENCRYPTED_KEY, isRouted } from './network.js';
 
 /** The server turns NAT on for a subnet that it picks, and leaves it off for one that the user picks. */
 function subnetKeys(family: string, typed: string, hasNat: boolean): ConfigMap {
@@ -41,27 +32,31 @@ export function CreateNetwork(): ReactNode {
   const below = useApi<Network[]>(projects.includes('default') ? '/1.0/networks?recursion=1&project=default' : undefined).data ?? [];
   const other = useOtherProject();
   const isOfProject = other !== undefined && hasFeature(other, 'networks');
-  const types = isOfProject ? PROJECT_TYPES : TYPES;
-  const [form, setForm] = useState({ name: '', description: '', type: 'bridge', ipv4: '', ipv6: '', uplink: '', vlan: '' });
+  const [drivers, typeOf] = [useDrivers(), useNetworkTypes()];
+  // Those that need no uplink come first.
+  const types = (drivers.data?.network ?? [])
+    .filter((one) => one.in_projects || !isOfProject)
+    .toSorted((a, b) => Number(b.routed_by === 'host') - Number(a.routed_by === 'host'));
+  const [form, setForm] = useState({ name: '', description: '', type: '', ipv4: '', ipv6: '', uplink: '', vlan: '' });
   const [hasNat, setNat] = useState(true);
+  const [isEncrypted, setEncrypted] = useState(false);
   const [parent, setParent] = useState<MemberValues>({ all: {} });
   const field = (key: keyof typeof form) => ({ value: form[key], onChange: (value: string) => setForm({ ...form, [key]: value }) });
 
-  const [name, type] = [form.name.trim(), isOfProject && form.type !== 'ovn' ? 'mesh' : form.type];
-  const hasSubnets = isRouted({ managed: true, type });
+  const info = types.find((one) => one.name === form.type) ?? types[0];
+  const [name, type] = [form.name.trim(), info?.name ?? ''];
+  const [hasSubnets, hasUplink] = [isRouted(info), info?.routed_by === 'uplink'];
   const subnets = { ...subnetKeys('ipv4', form.ipv4, hasNat), ...subnetKeys('ipv6', form.ipv6, hasNat) };
   const values = hasSubnets
-    ? { all: { network: type === 'ovn' ? form.uplink.trim() : '', ...subnets } }
+    ? { all: { network: hasUplink ? form.uplink.trim() : '', [ENCRYPTED_KEY]: info?.tunnels && isEncrypted ? 'true' : '', ...subnets } }
     : { ...parent, all: { ...parent.all, vlan: form.vlan.trim() } };
   const { body, words } = creationOf(values, members, MEMBER_NETWORK_KEYS);
-  const suggested = below.filter((one) =>
-    type === 'ovn' ? one.managed && /^(bridge|physical)$/.test(one.type) : !one.managed && one.type !== 'loopback',
-  );
+  const suggested = below.filter((one) => (hasUplink ? typeOf(one)?.can_be_uplink : !one.managed && one.type !== 'loopback'));
   return (
     <FormDialog
       title="Create a network"
       submitLabel="Create"
-      isIncomplete={server.environment.server_clustered && members.length === 0}
+      isIncomplete={info === undefined || (server.environment.server_clustered && members.length === 0)}
       command={incus(
         'network',
         'create',
@@ -78,8 +73,15 @@ export function CreateNetwork(): ReactNode {
     >
       <TextField label="Name" {...field('name')} required autoFocus />
       <TextField label="Description" {...field('description')} />
-      <Select label="Type" {...field('type')} value={type} options={types} hint={types.find(({ value }) => value === type)?.about} />
-      {type === 'ovn' && (
+      <Select
+        label="Type"
+        {...field('type')}
+        value={type}
+        options={types.map((one) => ({ value: one.name, label: one.label }))}
+        hint={info?.summary}
+      />
+      <Problem error={drivers.error} />
+      {hasUplink && (
         <TextField label="Uplink" {...field('uplink')} list={list} hint="A bridge or physical network with ipv4.ovn.ranges, or none." />
       )}
       {hasSubnets ? (
@@ -89,17 +91,27 @@ export function CreateNetwork(): ReactNode {
             <TextField label="IPv6 gateway" {...field('ipv6')} placeholder="Automatic" hint="Such as fd42::1/64, or none." />
           </div>
           <Checkbox label="NAT" hint="Without it, your router needs a route to these subnets." value={hasNat} onChange={setNat} />
+          {info?.tunnels && (
+            <Checkbox
+              label="Encrypt the traffic between members"
+              hint="With WireGuard. Without it, their LAN must be trusted."
+              value={isEncrypted}
+              onChange={setEncrypted}
+            />
+          )}
         </>
       ) : (
-        <>
-          <MemberFields
-            fields={[{ key: 'parent', label: 'Host interface', required: true, list }]}
-            hint="Such as eth1."
-            value={parent}
-            onChange={setParent}
-          />
-          <TextField label="VLAN" {...field('vlan')} placeholder="None" inputMode="numeric" />
-        </>
+        info && (
+          <>
+            <MemberFields
+              fields={[{ key: 'parent', label: 'Host interface', required: true, list }]}
+              hint="Such as eth1."
+              value={parent}
+              onChange={setParent}
+            />
+            <TextField label="VLAN" {...field('vlan')} placeholder="None" inputMode="numeric" />
+          </>
+        )
       )}
       <datalist id={list}>
         {suggested.map((one) => (

@@ -1,7 +1,7 @@
 import { Plus, X } from 'lucide-react';
-import { type ReactNode, useId, useState } from 'react';
+import { type ReactNode, useState } from 'react';
 import type { NetworkForward, NetworkForwardPort } from '@incus/api/networks/network-forward.js';
-import type { Network } from '@incus/api/networks/network.js';
+import type { NetworkLease } from '@incus/api/networks/network.js';
 import { path } from '@incus/client/calls.js';
 import { request, update } from '../../api/requests.js';
 import { useProjectUrl, useSession } from '../../api/session.js';
@@ -12,24 +12,21 @@ import { Button } from '../../ui/button.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { Select, TextField } from '../../ui/fields.js';
 import { MemberSelect } from '../objects/member-fields.js';
-import { useLeases } from './leases.js';
+import { ListenAddressField, PROTOCOLS } from './listen-address.js';
+import type { TypedNetwork } from './network.js';
+import { TargetPicker, useTargets } from './target-picker.js';
 
 const NEW_PORT: NetworkForwardPort = { description: '', protocol: 'tcp', listen_port: '', target_port: '', target_address: '' };
-const PROTOCOLS = [
-  { value: 'tcp', label: 'TCP' },
-  { value: 'udp', label: 'UDP' },
-];
 
 /** Undefined on a single server, and for mesh and OVN networks, whose forwards belong to the cluster. */
 export const memberOfForward = ({ location }: NetworkForward): string | undefined =>
   location === '' || location === 'none' ? undefined : location;
 
 /** @param seen The forward to edit. Without it, a new one. */
-export function ForwardDialog({ network, seen }: { readonly network: Network; readonly seen?: NetworkForward }): ReactNode {
+export function ForwardDialog({ network, type, seen }: TypedNetwork & { readonly seen?: NetworkForward }): ReactNode {
   const { project, server } = useSession();
-  const [inProject, list] = [useProjectUrl(), useId()];
-  const leases = (useLeases(network).data ?? []).filter(({ type }) => type === 'static' || type === 'dynamic');
-  const hasMember = server.environment.server_clustered && network.type === 'bridge';
+  const inProject = useProjectUrl();
+  const hasMember = server.environment.server_clustered && type.forwards === 'member';
   const [member, setMember] = useState(seen ? (memberOfForward(seen) ?? '') : hasMember ? server.environment.server_name : '');
   const [typed, setAddress] = useState(seen?.listen_address ?? '');
   const [description, setDescription] = useState(seen?.description ?? '');
@@ -37,6 +34,7 @@ export function ForwardDialog({ network, seen }: { readonly network: Network; re
   const [ports, setPorts] = useState(seen?.ports ?? [NEW_PORT]);
 
   const [address, target] = [typed.trim(), member || undefined];
+  const targets = useTargets(network, address, target);
   const put = { description, config: withoutEmpty({ ...seen?.config, target_address: rest.trim() }), ports };
   const command = (verb: Word, ...words: readonly Word[]): string =>
     incus('network', 'forward', verb, network.name, address || 'ADDRESS', ...words, flag('target', target), projectFlag(project));
@@ -65,14 +63,7 @@ export function ForwardDialog({ network, seen }: { readonly network: Network; re
     >
       {seen === undefined && (
         <div className="field-row">
-          <TextField
-            label="Listen address"
-            hint={`An outside address that reaches ${network.type === 'mesh' ? 'any member' : 'the host or the uplink'}.`}
-            value={typed}
-            onChange={setAddress}
-            required
-            autoFocus
-          />
+          <ListenAddressField type={type} member={target} value={typed} onChange={setAddress} />
           {hasMember && <MemberSelect hint="It reaches the instances on this member." value={member} onChange={setMember} />}
         </div>
       )}
@@ -82,7 +73,7 @@ export function ForwardDialog({ network, seen }: { readonly network: Network; re
           key={index}
           number={index + 1}
           port={port}
-          list={list}
+          targets={targets}
           onChange={(changed) => setPorts(ports.toSpliced(index, 1, ...(changed ? [changed] : [])))}
         />
       ))}
@@ -95,14 +86,7 @@ export function ForwardDialog({ network, seen }: { readonly network: Network; re
           Add port
         </Button>
       </div>
-      <TextField label="Target of all other traffic" placeholder="None" list={list} value={rest} onChange={setRest} />
-      <datalist id={list}>
-        {leases
-          .filter(({ location }) => target === undefined || location === target)
-          .map((lease) => (
-            <option key={`${lease.hostname} ${lease.address}`} value={lease.address} label={lease.hostname} />
-          ))}
-      </datalist>
+      <TargetPicker label="Target of all other traffic" none="None" targets={targets} value={rest} onChange={setRest} />
     </FormDialog>
   );
 }
@@ -110,13 +94,12 @@ export function ForwardDialog({ network, seen }: { readonly network: Network; re
 interface PortRowProps {
   readonly number: number;
   readonly port: NetworkForwardPort;
-  /** The `id` of the addresses to suggest. */
-  readonly list: string;
+  readonly targets: readonly NetworkLease[];
   /** Undefined removes the port. */
   readonly onChange: (port: NetworkForwardPort | undefined) => void;
 }
 
-function PortRow({ number, port, list, onChange }: PortRowProps): ReactNode {
+function PortRow({ number, port, targets, onChange }: PortRowProps): ReactNode {
   const field = (key: 'protocol' | 'listen_port' | 'target_address' | 'target_port') => ({
     value: port[key],
     onChange: (value: string) => onChange({ ...port, [key]: value }),
@@ -125,7 +108,7 @@ function PortRow({ number, port, list, onChange }: PortRowProps): ReactNode {
     <div className="forward-port" role="group" aria-label={`Port ${number}`}>
       <Select label="Protocol" options={PROTOCOLS} {...field('protocol')} />
       <TextField label="Ports" placeholder="80,8000-8010" required {...field('listen_port')} />
-      <TextField label="Target address" list={list} required {...field('target_address')} />
+      <TargetPicker label="Target" targets={targets} {...field('target_address')} />
       <TextField label="Target ports" placeholder="The same" {...field('target_port')} />
       <Button tone="quiet" isSmall icon={X} aria-label={`Remove port ${number}`} onClick={() => onChange(undefined)} />
     </div>

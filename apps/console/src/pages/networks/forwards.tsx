@@ -1,7 +1,7 @@
 import { ArrowRightLeft, Pencil, Plus, Trash2 } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { NetworkForward } from '@incus/api/networks/network-forward.js';
-import type { Network } from '@incus/api/networks/network.js';
+import type { NetworkLease } from '@incus/api/networks/network.js';
 import { path } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
@@ -14,23 +14,28 @@ import { Empty, Loaded } from '../../ui/notice.js';
 import { None } from '../../ui/values.js';
 import { ObjectList } from '../objects/object-list.js';
 import { ForwardDialog, memberOfForward } from './forward-dialog.js';
+import { useLeases } from './leases.js';
+import { useHolderColumn } from './listen-address.js';
+import type { TypedNetwork } from './network.js';
+import { targetName } from './target-picker.js';
 
-/** Such as `TCP 80 → 10.20.0.10 port 8080`. */
-function routesOf({ ports, config }: NetworkForward): string[] {
+/** Such as `TCP 80 → web (10.20.0.10) port 8080`. */
+function routesOf({ ports, config }: NetworkForward, leases: readonly NetworkLease[] = []): string[] {
   const rest = config['target_address'];
   return [
     ...ports.map(
       (port) =>
-        `${port.protocol.toUpperCase()} ${port.listen_port} → ${port.target_address}${port.target_port && ` port ${port.target_port}`}`,
+        `${port.protocol.toUpperCase()} ${port.listen_port} → ${targetName(port.target_address, leases)}${port.target_port && ` port ${port.target_port}`}`,
     ),
-    ...(rest ? [`${ports.length === 0 ? 'All traffic' : 'The rest'} → ${rest}`] : []),
+    ...(rest ? [`${ports.length === 0 ? 'All traffic' : 'The rest'} → ${targetName(rest, leases)}`] : []),
   ];
 }
 
-export function Forwards({ network, canEdit }: { readonly network: Network; readonly canEdit: boolean }): ReactNode {
+export function Forwards({ network, type, canEdit }: TypedNetwork & { readonly canEdit: boolean }): ReactNode {
+  const [leases, holder] = [useLeases(network).data, useHolderColumn(type)];
   const forwards = useApi<NetworkForward[]>(useProjectUrl()(path`/1.0/networks/${network.name}/forwards`, { recursion: 1 }));
   const create = canEdit && (
-    <Button isSmall icon={Plus} onClick={() => openDialog(<ForwardDialog network={network} />)}>
+    <Button isSmall icon={Plus} onClick={() => openDialog(<ForwardDialog network={network} type={type} />)}>
       Create forward
     </Button>
   );
@@ -38,7 +43,7 @@ export function Forwards({ network, canEdit }: { readonly network: Network; read
     <Menu
       label={`Actions for ${forward.listen_address}`}
       entries={[
-        { label: 'Edit', icon: Pencil, onAction: () => openDialog(<ForwardDialog network={network} seen={forward} />) },
+        { label: 'Edit', icon: Pencil, onAction: () => openDialog(<ForwardDialog network={network} type={type} seen={forward} />) },
         {
           label: 'Delete',
           icon: Trash2,
@@ -56,7 +61,7 @@ export function Forwards({ network, canEdit }: { readonly network: Network; read
           actions={create}
           rows={rows}
           rowKey={({ location, listen_address }) => `${location} ${listen_address}`}
-          textOf={(row) => [row.listen_address, row.description, row.location, ...routesOf(row)].join(' ')}
+          textOf={(row) => [row.listen_address, row.description, row.location, ...routesOf(row, leases)].join(' ')}
           empty={
             <Empty icon={ArrowRightLeft} title="No forwards">
               A forward sends the traffic for an outside address, or for some of its ports, to instances.
@@ -75,9 +80,11 @@ export function Forwards({ network, canEdit }: { readonly network: Network; read
             },
             {
               title: 'Traffic',
-              cell: (row) => (routesOf(row).length === 0 ? <None /> : routesOf(row).map((route) => <div key={route}>{route}</div>)),
+              cell: (row) =>
+                routesOf(row, leases).length === 0 ? <None /> : routesOf(row, leases).map((route) => <div key={route}>{route}</div>),
             },
             rows.some(memberOfForward) && { title: 'Member', isMinor: true, sortBy: ({ location }) => location, cell: memberOfForward },
+            holder,
             canEdit && { title: 'Actions', cell: menu },
           ]}
         />

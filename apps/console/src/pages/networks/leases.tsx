@@ -3,6 +3,7 @@ import { Tag } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { Network, NetworkLease } from '@incus/api/networks/network.js';
 import { path } from '@incus/client/calls.js';
+import { useNetworkTypes } from '../../api/drivers.js';
 import { useApi } from '../../api/queries.js';
 import { useProjectUrl, useSession } from '../../api/session.js';
 import { sentenceOf } from '../../text/format.js';
@@ -16,7 +17,7 @@ import { isRouted } from './network.js';
 /** Those of the current project. DHCP sends no event, so this polls. */
 export function useLeases(network: Network): UseQueryResult<NetworkLease[]> {
   const url = useProjectUrl()(path`/1.0/networks/${network.name}/leases`);
-  return useApi(isRouted(network) ? url : undefined, { everyMs: 10_000 });
+  return useApi(isRouted(useNetworkTypes()(network)) ? url : undefined, { everyMs: 10_000 });
 }
 
 export function Leases({ network }: { readonly network: Network }): ReactNode {

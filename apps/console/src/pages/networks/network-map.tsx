@@ -2,6 +2,7 @@ import { Cable, Globe, type LucideIcon, Network as NetworkIcon, Plus, Server, Sh
 import { type ReactNode, useState } from 'react';
 import type { Network } from '@incus/api/networks/network.js';
 import { appendQuery, path } from '@incus/client/calls.js';
+import { useNetworkTypes } from '../../api/drivers.js';
 import { instanceKey, useInstanceSummaries } from '../../api/instance-summaries.js';
 import { useMay, useSession } from '../../api/session.js';
 import { countOf } from '../../text/format.js';
@@ -90,7 +91,8 @@ function Node({ icon: Icon, title, note, look, children }: NodeProps): ReactNode
 }
 
 function Outside({ network }: { readonly network: Network }): ReactNode {
-  const { type, managed, config, name } = network;
+  const { managed, config, name } = network;
+  const type = useNetworkTypes()(network);
   const { projects, server } = useSession();
   const subnets = subnetsOf(network);
   const withNat = subnets.filter(({ hasNat }) => hasNat);
@@ -102,7 +104,7 @@ function Outside({ network }: { readonly network: Network }): ReactNode {
     </>
   );
   if (!managed) return null;
-  if (!isRouted(network))
+  if (!isRouted(type))
     return joined(
       <Node icon={Cable} title="Host interface">
         <p className="hint">{config['parent'] ?? <Link to={path`/networks/${name}/configuration`}>Set on each member</Link>}</p>
@@ -110,7 +112,7 @@ function Outside({ network }: { readonly network: Network }): ReactNode {
       config['vlan'] ? `VLAN ${config['vlan']}` : undefined,
     );
   const uplink = config['network'] ?? 'none';
-  if (type === 'ovn' && uplink !== 'none')
+  if (type?.routed_by === 'uplink' && uplink !== 'none')
     return joined(
       <Node
         icon={Globe}
@@ -122,7 +124,7 @@ function Outside({ network }: { readonly network: Network }): ReactNode {
       </Node>,
       routing,
     );
-  if (type === 'ovn' || subnets.length === 0) return null;
+  if (type?.routed_by === 'uplink' || subnets.length === 0) return null;
   return joined(
     <Node icon={Globe} title="Outside">
       <p className="hint">{server.environment.server_clustered ? "Through each instance's member" : 'Through the host'}</p>
@@ -131,12 +133,11 @@ function Outside({ network }: { readonly network: Network }): ReactNode {
   );
 }
 
-const EXTENTS: Readonly<Record<string, string>> = { bridge: 'One bridge on each member', mesh: 'One network across all members' };
-
 function Centre({ network }: { readonly network: Network }): ReactNode {
   const subnets = subnetsOf(network);
   const ports = network.config['bridge.external_interfaces'];
-  const extent = useSession().server.environment.server_clustered && network.managed && EXTENTS[network.type];
+  const [type, isClustered] = [useNetworkTypes()(network), useSession().server.environment.server_clustered];
+  const extent = isClustered && isRouted(type) && (type?.spans_members ? 'One network across all members' : 'One bridge on each member');
   return (
     <Node icon={NetworkIcon} title={network.name} look="centre">
       {subnets.map(({ address }) => (

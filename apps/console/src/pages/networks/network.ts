@@ -1,9 +1,17 @@
 import type { Network } from '@incus/api/networks/network.js';
+import type { NetworkTypeInfo } from '@incus/api/server/drivers.js';
 import { isTrue } from '@incus/api/values/go-text.js';
+import { capitalised } from '../../text/format.js';
 
-/** Bridges, mesh and OVN networks have subnets, leases, forwards and ACLs. The other types only stand for a host interface. */
-export const isRouted = ({ managed, type }: Pick<Network, 'managed' | 'type'>): boolean =>
-  managed && ['bridge', 'mesh', 'ovn'].includes(type);
+export const ENCRYPTED_KEY = 'mesh.encrypted';
+
+export interface TypedNetwork {
+  readonly network: Network;
+  readonly type: NetworkTypeInfo;
+}
+
+/** Such a network has subnets, leases and ACLs. The others only stand for a host interface. */
+export const isRouted = (type: NetworkTypeInfo | undefined): boolean => type !== undefined && type.routed_by !== 'external';
 
 export interface Subnet {
   readonly family: 'IPv4' | 'IPv6';
@@ -26,4 +34,6 @@ export const aclsOf = ({ config }: Pick<Network, 'config'>): string[] =>
     .map((name) => name.trim())
     .filter(Boolean);
 
-export const networkTypeName = (type: string): string => ({ ovn: 'OVN', sriov: 'SR-IOV', vlan: 'VLAN' })[type] ?? type;
+/** @param info Undefined for a host interface. */
+export const networkTypeName = ({ type }: Network, info: NetworkTypeInfo | undefined): string =>
+  info?.label ?? (type === 'vlan' ? 'VLAN' : capitalised(type));

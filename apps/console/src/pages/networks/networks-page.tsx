@@ -2,6 +2,7 @@ import { Network as NetworkIcon, Plus } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { Network } from '@incus/api/networks/network.js';
 import { path } from '@incus/client/calls.js';
+import { useNetworkTypes } from '../../api/drivers.js';
 import { useApi } from '../../api/queries.js';
 import { useMay, useProjectUrl, useSession } from '../../api/session.js';
 import { Button } from '../../ui/button.js';
@@ -22,7 +23,9 @@ const NAME: Column<Network> = {
   sortBy: ({ name }) => name,
   cell: ({ name, description }) => <Named to={path`/networks/${name}`} name={name} description={description} />,
 };
-const TYPE: Column<Network> = { title: 'Type', sortBy: ({ type }) => type, cell: ({ type }) => networkTypeName(type) };
+const TYPE: Column<Network> = { title: 'Type', sortBy: ({ type }) => type, cell: (network) => <TypeName network={network} /> };
+
+const TypeName = ({ network }: { readonly network: Network }): ReactNode => networkTypeName(network, useNetworkTypes()(network));
 
 export function NetworksPage(): ReactNode {
   const networks = useApi<Network[]>(useProjectUrl()('/1.0/networks', { recursion: 1 }));

@@ -3,21 +3,21 @@ import { type FormEvent, type ReactNode, useState } from 'react';
 import type { Network } from '@incus/api/networks/network.js';
 import type { Profile } from '@incus/api/projects/profile.js';
 import type { StoragePool } from '@incus/api/storage/storage-pool.js';
+import { useDrivers } from '../../api/drivers.js';
 import { useApi } from '../../api/queries.js';
 import { useAction } from '../../api/requests.js';
 import { useMay, useSession } from '../../api/session.js';
-import { withoutEmpty } from '../../text/commands.js';
 import { messageOf } from '../../text/format.js';
 import { Button, ButtonLink } from '../../ui/button.js';
 import { EqualCommand } from '../../ui/command.js';
 import { Checkbox, Select, TextField } from '../../ui/fields.js';
 import { Empty, Loaded, Notice, Problem } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
+import { usePoolForm } from '../storage/pool-form.js';
 import {
   addNic,
   addRootDisk,
   createNetwork,
-  createPool,
   DEFAULT_PROFILE,
   NETWORK_TYPES,
   type NetworkType,
@@ -25,14 +25,6 @@ import {
   rootPoolOf,
   type Step,
 } from './steps.js';
-
-/** The best first, as `incus admin init` chooses. */
-const DRIVERS: Readonly<Record<string, string>> = {
-  zfs: 'Instant snapshots and copies, with quotas and compression.',
-  btrfs: 'Instant snapshots and copies.',
-  dir: 'Plain directories. It works everywhere, but a snapshot is a full copy.',
-  lvm: 'A logical volume for each instance, with thin snapshots.',
-};
 
 interface Present {
   readonly pools: readonly StoragePool[];
@@ -69,55 +61,30 @@ export function SetupPage(): ReactNode {
 }
 
 /** A part of the form, and the steps that it asks for. */
-type Part = readonly [fields: ReactNode, steps: readonly Step[]];
+type Part = readonly [fields: ReactNode, steps: readonly Step[], isIncomplete?: boolean];
 
 function useStorage({ pools, profile }: Present): Part {
-  const { storage_supported_drivers: supported, server_clustered: isClustered } = useSession().server.environment;
-  const drivers = Object.keys(DRIVERS).filter((name) => supported.some(({ Name }) => Name === name));
-  const [driver, setDriver] = useState(drivers[0] ?? 'dir');
   const [name, setName] = useState('default');
-  const [source, setSource] = useState('');
-  const [size, setSize] = useState('');
+  const form = usePoolForm({ name: name.trim(), isOffered: ({ capabilities }) => capabilities.instances });
+  const unfit = useDrivers().data?.storage.filter(({ capabilities }) => !capabilities.instances) ?? [];
   const [chosen, choose] = useState('');
   const inUse = rootPoolOf(profile);
   if (inUse !== undefined) return [<Notice tone="good">Instances are stored in the pool {inUse}.</Notice>, []];
-  const usable = pools.filter(({ status }) => status === 'Created').map((pool) => pool.name);
+  const usable = pools
+    .filter(({ status, driver }) => status === 'Created' && !unfit.some((one) => one.name === driver))
+    .map((pool) => pool.name);
   if (usable[0] !== undefined) {
     const pool = usable.includes(chosen) ? chosen : usable[0];
     return [<Select label="Existing pool" options={usable} value={pool} onChange={choose} />, [addRootDisk(pool)]];
   }
-  // In a cluster these keys differ from member to member, which the storage page can ask for.
-  const hasDevice = driver !== 'dir' && !isClustered;
-  const config = hasDevice ? withoutEmpty({ source: source.trim(), size: source.trim() === '' && size !== '' ? `${size}GiB` : '' }) : {};
   const fields = (
     <>
-      <div className="field-row">
-        <TextField label="Name of the pool" value={name} onChange={setName} required />
-        <Select label="Driver" options={drivers} value={driver} onChange={setDriver} hint={DRIVERS[driver]} />
-      </div>
-      {hasDevice && (
-        <div className="field-row">
-          <TextField
-            label="Empty disk or partition"
-            placeholder="None: use a loop file"
-            hint="Such as /dev/sdb. It is formatted."
-            value={source}
-            onChange={setSource}
-          />
-          <TextField
-            label="Size of the loop file in GiB"
-            placeholder="Automatic"
-            inputMode="numeric"
-            pattern="[1-9][0-9]*"
-            disabled={source.trim() !== ''}
-            value={size}
-            onChange={setSize}
-          />
-        </div>
-      )}
+      <TextField label="Name of the pool" value={name} onChange={setName} required />
+      {form.fields}
     </>
   );
-  return [fields, [createPool(name.trim(), driver, config), addRootDisk(name.trim())]];
+  const create = { title: `Creating the pool ${name.trim()}`, command: form.command, run: form.create };
+  return [fields, [create, addRootDisk(name.trim())], form.isIncomplete];
 }
 
 function freeName(networks: readonly Network[], prefix: string): string {
@@ -164,7 +131,7 @@ function useNetwork({ networks, profile }: Present): Part {
 }
 
 function Guide(present: Present): ReactNode {
-  const [storageFields, storageSteps] = useStorage(present);
+  const [storageFields, storageSteps, isIncomplete] = useStorage(present);
   const [networkFields, networkSteps] = useNetwork(present);
   const [progress, setProgress] = useState('');
   // The root disk comes last: the overview leads here until it exists.
@@ -179,7 +146,7 @@ function Guide(present: Present): ReactNode {
   });
   const submit = (event: FormEvent): void => {
     event.preventDefault();
-    if (!action.isBusy) action.run(steps);
+    if (!action.isBusy && !isIncomplete) action.run(steps);
   };
   if (steps.length === 0 && !action.isBusy) return <Ready profile={present.profile} />;
   return (
@@ -189,7 +156,7 @@ function Guide(present: Present): ReactNode {
       <EqualCommand command={steps.map(({ command }) => command)} />
       <Problem error={action.error} />
       <div className="row">
-        <Button type="submit" tone="primary" isBusy={action.isBusy}>
+        <Button type="submit" tone="primary" isBusy={action.isBusy} disabled={isIncomplete}>
           {action.error ? 'Continue' : 'Set up'}
         </Button>
         <span className="muted" role="status">

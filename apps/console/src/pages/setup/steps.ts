@@ -19,12 +19,6 @@ export interface Step {
   readonly run: () => Promise<unknown>;
 }
 
-export const createPool = (name: string, driver: string, config: ConfigMap): Step => ({
-  title: `Creating the pool ${name}`,
-  command: incus('storage', 'create', name, driver, assignments(config)),
-  run: () => request('POST', '/1.0/storage-pools', { name, driver, config }),
-});
-
 export const NETWORK_TYPES = {
   bridge: {
     ...{ label: 'Bridge', noun: 'bridge', prefix: 'incusbr' },

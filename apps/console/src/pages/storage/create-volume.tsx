@@ -1,4 +1,5 @@
 import { type ReactNode, useState } from 'react';
+import type { PoolAbilities } from '@incus/api/server/drivers.js';
 import { useNavigate } from '../../api/location.js';
 import { request, upload } from '../../api/requests.js';
 import { useSession } from '../../api/session.js';
@@ -7,14 +8,19 @@ import { startTask } from '../../tray/tasks.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { FileField, Select, TextField } from '../../ui/fields.js';
 import { isoNameOf } from '../../text/format.js';
-import { sizeOf } from '../../text/quantities.js';
+import { SizeField } from '../../ui/pickers.js';
 import { MemberSelect } from '../objects/member-fields.js';
-import { isShared, placeFlags, type Pool, volumeCommand, type VolumeName, volumePage, volumesUrl } from './storage.js';
+import { placeFlags, type Pool, volumeCommand, type VolumeName, volumePage, volumesUrl } from './storage.js';
+
+export interface PoolProps {
+  readonly pool: Pool;
+  readonly can: PoolAbilities;
+}
 
 /** The volume that a form will create, and the field for its member if it needs one. */
-function useNewVolume(pool: Pool, name: string): readonly [VolumeName, ReactNode] {
+function useNewVolume({ pool, can }: PoolProps, name: string): readonly [VolumeName, ReactNode] {
   const { project, server } = useSession();
-  const hasMember = server.environment.server_clustered && !isShared(pool);
+  const hasMember = server.environment.server_clustered && !can.shared;
   const own = server.environment.server_name;
   const [member, setMember] = useState(hasMember && pool.locations.includes(own) ? own : '');
   return [
@@ -28,14 +34,14 @@ const CONTENT_TYPES = [
   { value: 'block', label: 'Disk, for VMs' },
 ];
 
-export function CreateVolume({ pool }: { readonly pool: Pool }): ReactNode {
+export function CreateVolume({ pool, can }: PoolProps): ReactNode {
   const navigate = useNavigate();
   const [name, setName] = useState('');
   const [description, setDescription] = useState('');
   const [type, setType] = useState('filesystem');
   const [size, setSize] = useState('');
-  const [volume, memberField] = useNewVolume(pool, name);
-  const config = withoutEmpty({ size: sizeOf(size) });
+  const [volume, memberField] = useNewVolume({ pool, can }, name);
+  const config = withoutEmpty({ size });
   return (
     <FormDialog
       title={`Create a volume in ${pool.name}`}
@@ -50,13 +56,8 @@ export function CreateVolume({ pool }: { readonly pool: Pool }): ReactNode {
       <TextField label="Name" value={name} onChange={setName} required autoFocus />
       <TextField label="Description" value={description} onChange={setDescription} />
       <div className="field-row">
-        <Select label="Type" options={CONTENT_TYPES} value={type} onChange={setType} />
-        <TextField
-          label="Size in GiB"
-          value={size}
-          onChange={setSize}
-          placeholder={pool.config?.['volume.size'] ?? 'Default of the pool'}
-        />
+        {can.instances && <Select label="Type" options={CONTENT_TYPES} value={type} onChange={setType} />}
+        <SizeField label="Size" value={size} onChange={setSize} placeholder={pool.config?.['volume.size'] ?? 'Default of the pool'} />
       </div>
       {memberField}
     </FormDialog>
@@ -66,11 +67,11 @@ export function CreateVolume({ pool }: { readonly pool: Pool }): ReactNode {
 /** A header takes only bytes. */
 const utf8Header = (text: string): string => String.fromCharCode(...new TextEncoder().encode(text));
 
-export function UploadVolume({ pool }: { readonly pool: Pool }): ReactNode {
+export function UploadVolume({ pool, can }: PoolProps): ReactNode {
   const [file, setFile] = useState<File>();
   const [typed, setName] = useState('');
   const suggested = file === undefined ? '' : isoNameOf(file.name.replace(/\.\w+$/, ''));
-  const [volume, memberField] = useNewVolume(pool, typed.trim() || suggested);
+  const [volume, memberField] = useNewVolume({ pool, can }, typed.trim() || suggested);
   const type = file === undefined || /\.iso$/i.test(file.name) ? 'iso' : 'disk';
   return (
     <FormDialog

@@ -1,6 +1,7 @@
 import type { ReactNode } from 'react';
 import { MEMBER_POOL_KEYS } from '@incus/api/storage/storage-pool.js';
 import { path } from '@incus/client/calls.js';
+import { useDrivers, usePoolAbilities } from '../../api/drivers.js';
 import { useNavigate, usePathParameters } from '../../api/location.js';
 import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
@@ -8,15 +9,17 @@ import { useMay, useProjectUrl, useSession } from '../../api/session.js';
 import { incus } from '../../text/commands.js';
 import { entityOf } from '../../text/entities.js';
 import { ConfirmDialog } from '../../ui/dialog.js';
-import { Notice } from '../../ui/notice.js';
+import { Loaded, Notice } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
 import { Badge, Status } from '../../ui/values.js';
 import { ClusteredEditor } from '../objects/member-keys.js';
 import { ObjectMenu } from '../objects/object-menu.js';
 import { ObjectPage, Sections } from '../objects/object-page.js';
 import { InUse, UsedBy } from '../objects/used-by.js';
+import { Buckets } from './buckets.js';
+import type { PoolProps } from './create-volume.js';
 import { PoolUsage } from './pool-usage.js';
-import { isShared, type Pool } from './storage.js';
+import type { Pool } from './storage.js';
 import { Volumes } from './volumes.js';
 
 const PARENT = { title: 'Storage', to: '/storage' };
@@ -25,6 +28,7 @@ export function PoolPage(): ReactNode {
   const { pool: name, tab } = usePathParameters('pool', 'tab');
   const url = useProjectUrl()(path`/1.0/storage-pools/${name}`);
   const canEdit = useMay(`storage_pool/${name}`)('storage_pool', 'can_edit');
+  const abilities = usePoolAbilities(name);
   return (
     <ObjectPage title={name} parent={PARENT} query={useApi<Pool>(url)}>
       {(pool) => (
@@ -36,51 +40,56 @@ export function PoolPage(): ReactNode {
           badges={
             <>
               <Badge>{pool.driver}</Badge>
-              {isShared(pool) && <Badge tone="info">shared</Badge>}
+              {abilities.data?.shared && <Badge tone="info">shared</Badge>}
               <Status status={pool.status} />
             </>
           }
           actions={<ObjectMenu remove={canEdit && <DeletePool pool={pool} url={url} />} />}
         >
-          <Sections
-            base={path`/storage/${name}`}
-            current={tab}
-            tabs={[
-              { id: '', title: 'Overview', content: <Overview pool={pool} /> },
-              {
-                id: 'configuration',
-                title: 'Configuration',
-                isHidden: pool.config === null,
-                content: (
-                  <ClusteredEditor
-                    url={url}
-                    name={name}
-                    entity={`storage_${pool.driver}`}
-                    memberKeys={MEMBER_POOL_KEYS}
-                    featured={['volume.size', 'volume.snapshots.schedule', 'volume.snapshots.expiry']}
-                    command={(verb) => ['storage', verb, name]}
-                    isReadOnly={!canEdit}
-                  />
-                ),
-              },
-              {
-                id: 'used-by',
-                title: 'Used by',
-                content: (
-                  <UsedBy urls={pool.used_by} none="Nothing uses this pool">
-                    Choose it when you create an instance, or for the root disk of a profile.
-                  </UsedBy>
-                ),
-              },
-            ]}
-          />
+          <Loaded query={abilities}>
+            {(can) => (
+              <Sections
+                base={path`/storage/${name}`}
+                current={tab}
+                tabs={[
+                  { id: '', title: 'Overview', content: <Overview pool={pool} can={can} /> },
+                  { id: 'buckets', title: 'Buckets', isHidden: can.buckets === 'none', content: <Buckets pool={pool} can={can} /> },
+                  {
+                    id: 'configuration',
+                    title: 'Configuration',
+                    isHidden: pool.config === null,
+                    content: (
+                      <ClusteredEditor
+                        url={url}
+                        name={name}
+                        entity={`storage_${pool.driver}`}
+                        memberKeys={MEMBER_POOL_KEYS}
+                        featured={['volume.size', 'volume.snapshots.schedule', 'volume.snapshots.expiry']}
+                        command={(verb) => ['storage', verb, name]}
+                        isReadOnly={!canEdit}
+                      />
+                    ),
+                  },
+                  {
+                    id: 'used-by',
+                    title: 'Used by',
+                    content: (
+                      <UsedBy urls={pool.used_by} none="Nothing uses this pool">
+                        Choose it when you create an instance, or for the root disk of a profile.
+                      </UsedBy>
+                    ),
+                  },
+                ]}
+              />
+            )}
+          </Loaded>
         </Page>
       )}
     </ObjectPage>
   );
 }
 
-function Overview({ pool }: { readonly pool: Pool }): ReactNode {
+function Overview({ pool, can }: PoolProps): ReactNode {
   if (pool.status === 'Pending' || pool.status === 'Errored')
     return (
       <Notice tone="warning">
@@ -88,12 +97,13 @@ function Overview({ pool }: { readonly pool: Pool }): ReactNode {
         <code>{incus('storage', 'create', pool.name, pool.driver)}</code>.
       </Notice>
     );
+  if (!can.volumes) return <Buckets pool={pool} can={can} />;
   return (
     <>
       <Card title="Usage">
         <PoolUsage pool={pool} />
       </Card>
-      <Volumes pool={pool} />
+      <Volumes pool={pool} can={can} />
     </>
   );
 }
@@ -101,12 +111,13 @@ function Overview({ pool }: { readonly pool: Pool }): ReactNode {
 function DeletePool({ pool: { name, driver, used_by }, url }: { readonly pool: Pool; readonly url: string }): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const navigate = useNavigate();
+  const deletion = useDrivers().data?.storage.find((one) => one.name === driver)?.deletion;
   // Unpacked images are only a cache.
   const users = used_by.filter((user) => entityOf(user).kind !== 'image');
   if (users.length > 0)
     return (
       <InUse name={name} urls={users}>
-        To delete the pool, first move or delete its instances and volumes, and remove it from profiles.
+        To delete the pool, first move or delete its instances, volumes and buckets, and remove it from profiles.
       </InUse>
     );
   return (
@@ -116,13 +127,15 @@ function DeletePool({ pool: { name, driver, used_by }, url }: { readonly pool: P
       typed={name}
       loses={[
         `the pool ${name} and its configuration${isClustered ? ', on all members' : ''}`,
-        driver !== 'dir' && `its ${driver} storage, with the loop file if it has one`,
+        used_by.length > 0 && `its unpacked copies of images. The images stay`,
       ]}
       command={incus('storage', 'delete', name)}
       onSubmit={async () => {
         await request('DELETE', url);
         navigate('/storage');
       }}
-    />
+    >
+      <p>{deletion}</p>
+    </ConfirmDialog>
   );
 }

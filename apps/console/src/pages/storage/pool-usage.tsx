@@ -1,13 +1,14 @@
 import type { ReactNode } from 'react';
 import type { StoragePoolState } from '@incus/api/storage/storage-pool.js';
 import { appendQuery, path } from '@incus/client/calls.js';
+import { usePoolAbilities } from '../../api/drivers.js';
 import { useApi } from '../../api/queries.js';
 import { useProjectUrl, useSession } from '../../api/session.js';
 import { countOf, formatBytes } from '../../text/format.js';
 import { Link } from '../../ui/link.js';
 import { Meter } from '../../ui/values.js';
 import { useServers } from '../objects/member-fields.js';
-import { isShared, type Pool } from './storage.js';
+import type { Pool } from './storage.js';
 
 /** A row of the list asks this many members. The pool's page asks all. */
 const IN_A_ROW_MAX = 5;
@@ -16,7 +17,10 @@ const IN_A_ROW_MAX = 5;
 export function PoolUsage({ pool, isInRow }: { readonly pool: Pool; readonly isInRow?: boolean }): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const members = useServers().filter(({ server_name }) => pool.locations.includes(server_name));
-  if (!isClustered || isShared(pool)) return <Usage pool={pool.name} hidesLabel={isInRow === true} />;
+  const { data: can, error } = usePoolAbilities(pool.name);
+  if (can === undefined) return <span className="hint">{error?.message}</span>;
+  if (!can.volumes) return <span className="hint">Only buckets</span>;
+  if (!isClustered || can.shared) return <Usage pool={pool.name} hidesLabel={isInRow === true} />;
   const shown = isInRow ? members.slice(0, IN_A_ROW_MAX) : members;
   return (
     <div className={isInRow ? 'pool-usage' : 'pool-usage spread'}>

@@ -1,6 +1,7 @@
 import { HardDrive, Plus } from 'lucide-react';
 import type { ReactNode } from 'react';
 import { path } from '@incus/client/calls.js';
+import { usePoolAbilities } from '../../api/drivers.js';
 import { useApi } from '../../api/queries.js';
 import { useMay, useProjectUrl } from '../../api/session.js';
 import { Button } from '../../ui/button.js';
@@ -12,7 +13,7 @@ import { Named, ObjectList } from '../objects/object-list.js';
 import { USED_BY_COLUMN } from '../objects/used-by.js';
 import { CreatePool } from './create-pool.js';
 import { PoolUsage } from './pool-usage.js';
-import { isShared, type Pool } from './storage.js';
+import type { Pool } from './storage.js';
 
 export function PoolsPage(): ReactNode {
   const pools = useApi<Pool[]>(useProjectUrl()('/1.0/storage-pools', { recursion: 1 }));
@@ -41,7 +42,7 @@ export function PoolsPage(): ReactNode {
                 sortBy: ({ name }) => name,
                 cell: (pool) => (
                   <Named to={path`/storage/${pool.name}`} name={pool.name} description={pool.description}>
-                    {isShared(pool) && <Badge tone="info">shared</Badge>}
+                    <SharedBadge pool={pool.name} />
                   </Named>
                 ),
               },
@@ -59,4 +60,8 @@ export function PoolsPage(): ReactNode {
       </Loaded>
     </Page>
   );
+}
+
+function SharedBadge({ pool }: { readonly pool: string }): ReactNode {
+  return usePoolAbilities(pool).data?.shared && <Badge tone="info">shared</Badge>;
 }

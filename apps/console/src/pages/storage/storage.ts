@@ -1,7 +1,6 @@
 import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { isTrue } from '@incus/api/values/go-text.js';
 import { byteSizeError, parseByteSize } from '@incus/api/values/units.js';
 import { appendQuery, path, type Query } from '@incus/client/calls.js';
 import type { PlanRequest } from '../../api/plans.js';
@@ -9,9 +8,6 @@ import { flag, incus, projectFlag, type Word } from '../../text/commands.js';
 
 /** Only callers who may see secrets get the configuration. */
 export type Pool = Omit<StoragePool, 'config'> & { readonly config: ConfigMap | null };
-
-/** All members see the same volumes. */
-export const isShared = ({ config }: Pool): boolean => isTrue(config?.['dir.shared']);
 
 export interface VolumeName {
   readonly project: string;
@@ -21,7 +17,7 @@ export interface VolumeName {
   readonly target: string | undefined;
 }
 
-export const memberOf = ({ location }: StorageVolume): string | undefined =>
+export const memberOf = ({ location }: Pick<StorageVolume, 'location'>): string | undefined =>
   location === '' || location === 'none' ? undefined : location;
 
 export const volumesUrl = ({ project, pool, target }: Omit<VolumeName, 'name'>, rest = '', query: Query = {}): string =>
@@ -48,5 +44,5 @@ export const contentName = (contentType: string): string =>
   ({ filesystem: 'File system', block: 'Disk', iso: 'ISO' })[contentType] ?? contentType;
 
 /** 0 without a size. */
-export const sizeBytes = ({ config: { size = '' } }: StorageVolume): number =>
+export const sizeBytes = ({ config: { size = '' } }: Pick<StorageVolume, 'config'>): number =>
   byteSizeError(size) === undefined ? parseByteSize(size) : 0;

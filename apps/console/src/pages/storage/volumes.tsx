@@ -11,20 +11,22 @@ import { None } from '../../ui/values.js';
 import { Inherited } from '../objects/inherited.js';
 import { Named, ObjectList } from '../objects/object-list.js';
 import { USED_BY_COLUMN } from '../objects/used-by.js';
-import { CreateVolume, UploadVolume } from './create-volume.js';
-import { contentName, memberOf, type Pool, sizeBytes, volumePage, volumesUrl } from './storage.js';
+import { CreateVolume, type PoolProps, UploadVolume } from './create-volume.js';
+import { contentName, memberOf, sizeBytes, volumePage, volumesUrl } from './storage.js';
 
 /** The custom volumes that the current project has in a pool. */
-export function Volumes({ pool }: { readonly pool: Pool }): ReactNode {
+export function Volumes({ pool, can }: PoolProps): ReactNode {
   const { project } = useSession();
   const place = { project, pool: pool.name, target: undefined };
   const query = useApi<StorageVolume[]>(volumesUrl(place, '', { recursion: 1 }));
   const actions = useMay()('project', 'can_create_storage_volumes') && (
     <>
-      <Button isSmall icon={Upload} onClick={() => openDialog(<UploadVolume pool={pool} />)}>
-        Upload
-      </Button>
-      <Button isSmall icon={Plus} onClick={() => openDialog(<CreateVolume pool={pool} />)}>
+      {can.instances && (
+        <Button isSmall icon={Upload} onClick={() => openDialog(<UploadVolume pool={pool} can={can} />)}>
+          Upload
+        </Button>
+      )}
+      <Button isSmall icon={Plus} onClick={() => openDialog(<CreateVolume pool={pool} can={can} />)}>
         Create volume
       </Button>
     </>

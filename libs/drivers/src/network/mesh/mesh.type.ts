@@ -6,7 +6,11 @@ import { MeshDriver } from './mesh.driver.js';
 export const MESH: NetworkType = {
   ...MESH_NETWORK_TYPE,
   title: 'Mesh networks',
-  guide: { label: 'Mesh', summary: 'One private network across all members, with DHCP and DNS. It needs only UDP port 4789 between them.', manual: 'networks/mesh' },
+  guide: {
+    label: 'Mesh',
+    summary: 'One private network across all members, with DHCP and DNS. It needs only UDP port 4789 between them.',
+    manual: 'networks/mesh',
+  },
   capabilities: {
     hostInterface: 'own',
     exclusiveParent: false,

@@ -30,7 +30,11 @@ const parentType = (name: ParentNetworkType, label: string, summary: string): Ne
   createDriver: ({ networksDir }) => new ParentDriver(name, networksDir),
 });
 
-export const MACVLAN = parentType('macvlan', 'Macvlan', "Instances are directly on a host interface's network. The host cannot reach them.");
+export const MACVLAN = parentType(
+  'macvlan',
+  'Macvlan',
+  "Instances are directly on a host interface's network. The host cannot reach them.",
+);
 
 export const SRIOV = parentType('sriov', 'SR-IOV', 'Each NIC is a virtual function of a network card.');
 

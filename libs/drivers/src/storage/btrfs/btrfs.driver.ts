@@ -17,9 +17,12 @@ export const BTRFS: StorageDriverDefinition = {
   name: 'btrfs',
   remote: false,
   guide: {
-label: 'Btrfs', summary: 'Instant snapshots and copies, and size limits.', rank: 20,
-sources: [ON_DISK, IN_LOOP_FILE, onExisting('A directory on btrfs, or a partition', 'A partition is formatted.')],
-deletion: 'A loop file is deleted. A disk keeps its emptied file system, and a directory stays.' },
+    label: 'Btrfs',
+    summary: 'Instant snapshots and copies, and size limits.',
+    rank: 20,
+    sources: [ON_DISK, IN_LOOP_FILE, onExisting('A directory on btrfs, or a partition', 'A partition is formatted.')],
+    deletion: 'A loop file is deleted. A disk keeps its emptied file system, and a directory stays.',
+  },
   poolKeys: {
     rules: { size: admin(optional(isSize)), 'btrfs.create_options': admin(oneLine), 'btrfs.mount_options': admin(anything) },
     texts: {

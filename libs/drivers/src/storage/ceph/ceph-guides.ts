@@ -1,8 +1,20 @@
 import type { PoolField, StorageDriverGuide } from '@incus/api/server/drivers.js';
 
 const clientFields = (prefix: string): PoolField[] => [
-  { key: `${prefix}.cluster_name`, label: 'Ceph cluster', type: 'text', placeholder: 'ceph', hint: 'Each member needs /etc/ceph/NAME.conf.' },
-  { key: `${prefix}.user.name`, label: 'Ceph user', type: 'text', placeholder: 'admin', hint: 'Without "client.". Each member needs its key.' },
+  {
+    key: `${prefix}.cluster_name`,
+    label: 'Ceph cluster',
+    type: 'text',
+    placeholder: 'ceph',
+    hint: 'Each member needs /etc/ceph/NAME.conf.',
+  },
+  {
+    key: `${prefix}.user.name`,
+    label: 'Ceph user',
+    type: 'text',
+    placeholder: 'admin',
+    hint: 'Without "client.". Each member needs its key.',
+  },
 ];
 
 const placementGroups = (key: string): PoolField => ({ key, label: 'Placement groups', type: 'number', placeholder: '32' });
@@ -74,7 +86,13 @@ export const CEPHOBJECT_GUIDE: StorageDriverGuide = {
       label: 'An existing gateway',
       fields: [
         ...clientFields('cephobject'),
-        { key: 'cephobject.radosgw.endpoint', label: 'URL of the gateway', type: 'text', required: true, hint: 'Such as https://s3.example.com.' },
+        {
+          key: 'cephobject.radosgw.endpoint',
+          label: 'URL of the gateway',
+          type: 'text',
+          required: true,
+          hint: 'Such as https://s3.example.com.',
+        },
         { key: 'cephobject.bucket.name_prefix', label: 'Prefix of bucket names', type: 'text', placeholder: 'None' },
         {
           ...{ key: 'cephobject.radosgw.endpoint_cert_file', label: 'Certificate file', type: 'text', placeholder: 'The usual CAs' },

@@ -14,9 +14,18 @@ export const DIR: StorageDriverDefinition = {
   name: 'dir',
   remote: false,
   guide: {
-label: 'Directory', summary: 'It works everywhere, but snapshots are full copies, and sizes are not enforced.', rank: 30,
-sources: [{ name: 'directory', label: 'A directory', fields: [{ key: 'source', label: 'Source', type: 'text', placeholder: 'A new directory', hint: 'An empty directory.' }] }],
-deletion: 'Its directory is emptied. One that you chose as its source stays.' },
+    label: 'Directory',
+    summary: 'It works everywhere, but snapshots are full copies, and sizes are not enforced.',
+    rank: 30,
+    sources: [
+      {
+        name: 'directory',
+        label: 'A directory',
+        fields: [{ key: 'source', label: 'Source', type: 'text', placeholder: 'A new directory', hint: 'An empty directory.' }],
+      },
+    ],
+    deletion: 'Its directory is emptied. One that you chose as its source stays.',
+  },
   poolKeys: {
     rules: { [SHARED_KEY]: admin(optional(isBool)) },
     texts: {

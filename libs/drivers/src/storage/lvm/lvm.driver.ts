@@ -15,9 +15,17 @@ export const LVM: StorageDriverDefinition = {
   name: 'lvm',
   remote: false,
   guide: {
-label: 'LVM', summary: 'A logical volume for each volume, with thin snapshots.', rank: 40,
-sources: [ON_DISK, IN_LOOP_FILE, onExisting('An existing volume group, or a partition', 'The name of the group. A partition is formatted.')],
-deletion: 'Its thin pool, volume group and loop file are deleted, unless other volumes are in them. A group that was reused by force stays.' },
+    label: 'LVM',
+    summary: 'A logical volume for each volume, with thin snapshots.',
+    rank: 40,
+    sources: [
+      ON_DISK,
+      IN_LOOP_FILE,
+      onExisting('An existing volume group, or a partition', 'The name of the group. A partition is formatted.'),
+    ],
+    deletion:
+      'Its thin pool, volume group and loop file are deleted, unless other volumes are in them. A group that was reused by force stays.',
+  },
   poolKeys: LVM_POOL_KEYS,
   volumeKeys: LVM_VOLUME_KEYS,
   // Without a thin pool, an unpacked image would reserve a whole volume and share none of it.
