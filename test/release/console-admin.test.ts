@@ -10,7 +10,7 @@ import { Visitor } from '../fixtures/console/browser.js';
 import { ConsoleBed, withBrowser } from '../fixtures/console/console-bed.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
-import { freePort } from '../fixtures/free-port.js';
+import { freeClusterPort, freePort } from '../fixtures/free-port.js';
 import { until } from '../fixtures/until.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
@@ -165,7 +165,7 @@ withBrowser('administration in the console', () => {
       await admin.inspect('overview');
     });
 
-    test('task 27: Add a member: a join token is shown in the command for the new server, and is revoked', async () => {
+    test('a join token is shown in the command for the new server, and is revoked', async () => {
       await admin.click('Cluster');
       await admin.click('Add member');
       await admin.fill('Name of the new member', 'm4');
@@ -178,6 +178,26 @@ withBrowser('administration in the console', () => {
       await admin.choose('Actions for the token of m4', 'Revoke');
       await admin.submit();
       expect(ok('cluster', 'list-tokens', '--format=csv')).toBe('');
+    });
+
+    test('task 27: Add a member', async () => {
+      const server = await TestDaemon.start({ name: 'console-joiner', flags: ['--fake'] });
+      try {
+        await admin.click('Add member');
+        await admin.fill('Name of the new member', 'm5');
+        await submitAndRead(admin, 'Create join token');
+        await admin.fill('Address of the new server', `127.0.0.1:${await freeClusterPort()}`);
+        const input = (await admin.dialog.locator('pre').innerText()).trim().split('\n').slice(1, -1).join('\n');
+        await admin.click('Done');
+        server.ok(['admin', 'init', '--preseed'], { input, client: 'ours' });
+        await admin.row('m5').getByText('Online').waitFor();
+        await admin.choose('Actions for m5', 'Remove');
+        await admin.fill('Type m5 to confirm', 'm5');
+        await admin.submit();
+        expect(query('/1.0/cluster/members')).toHaveLength(3);
+      } finally {
+        await server.discard();
+      }
     });
 
     test('task 28: Evacuate and restore: an evacuation shows its plan first, health reports it, and a restore undoes it', async () => {
@@ -295,7 +315,14 @@ withBrowser('administration in the console', () => {
       await admin.click('Create token');
       await admin.fill('Name', 'ci');
       await admin.dialog.getByLabel('developers').check();
-      expect(await submitAndRead(admin, 'Create')).toMatch(/^incus_/);
+      const token = await submitAndRead(admin, 'Create');
+      const identity = async (): Promise<string> =>
+        admin.page.evaluate(
+          async (secret) =>
+            (await fetch('/1.0/x-auth/self', { credentials: 'omit', headers: { authorization: `Bearer ${secret}` } })).text(),
+          token,
+        );
+      expect(await identity()).toContain('token/ci');
       await admin.click('Done');
       await admin.inspect('tokens');
       expect(await admin.page.content()).not.toContain('incus_');
@@ -303,6 +330,7 @@ withBrowser('administration in the console', () => {
       await admin.click('Delete ci');
       await admin.submit();
       expect(ok('auth', 'token', 'list', '--format=csv')).toBe('');
+      expect(await identity()).not.toContain('token/ci');
     });
 
     test('the command with a trust token admits a client, whose certificate is then removed', async () => {

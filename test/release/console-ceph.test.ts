@@ -56,7 +56,7 @@ describeIf(browserPath() !== undefined && hasGateway(), 'needs Chromium and rado
     ).toBe(0);
     await admin.inspect('pool-create-ceph');
     await admin.fill('Ceph user', 'nobody');
-    await expect(admin.submit()).rejects.toThrow('nobody');
+    await expect(admin.submit()).rejects.toThrow('Ceph denies access');
     await admin.inspect('pool-create-ceph-failed');
     await admin.fill('Ceph user', '');
     await admin.submit();

@@ -121,10 +121,10 @@ withBrowser('mesh networks and reboots in the console', () => {
     await admin.choose('More actions', 'Reboot');
     await admin.submit();
     await until(() => !member.isRunning, 120_000, 'the member to shut down');
-    await admin.row('Rebooting').waitFor();
+    await admin.row(/Rebooting/).waitFor();
     await admin.inspect('member-rebooting');
     await member.launch();
-    await admin.row('Done').waitFor();
+    await admin.row(/Done/).waitFor();
     await admin.row('rebooting the host').waitFor();
     expect(cluster.member(1).log).not.toContain('rebooting the host');
 

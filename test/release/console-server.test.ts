@@ -139,7 +139,7 @@ withBrowser('a single server in the console', () => {
     await admin.fill('Search the log', 'rebooting the host');
     ok('query', '--request=POST', '/1.0/x-host/reboot');
     await admin.row('rebooting the host').nth(2).waitFor();
-    await admin.page.getByText('Errors', { exact: true }).click();
+    await admin.click('Errors');
     await admin.sees('Nothing matches');
     await admin.inspect('log-empty');
     expect(daemon.incus(['query', '--request=POST', '/1.0/x-host/reboot?target=other']).stderr).toContain('member not found');

@@ -51,6 +51,7 @@ test("one server holds a forward, and only a target there sees the client's addr
   await lan.untilAnswers(FORWARD, 'c2');
   const holder = await lan.holderOf(FORWARD);
   expect(lan.has('w', FORWARD)).toBe(false);
+  expect(JSON.parse(pair.ok('query', '/1.0/x-floating-addresses'))).toEqual([{ address: FORWARD, member: holder, interface: 'eth0' }]);
   setTarget(GUEST_OF[holder]);
   expect(lan.fetch(FORWARD)).toBe(`${GUEST_OF[holder]} ${CLIENT}`);
   setTarget(GUEST_OF[otherThan(holder)]);

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
+import type { MeshEnd } from '@incus/api/networks/mesh-state.js';
 import { MeshPair } from '../fixtures/mesh-pair.js';
 import { until } from '../fixtures/until.js';
 
@@ -10,6 +11,8 @@ let mesh: MeshPair;
 
 const findings = (): HealthFinding[] =>
   (JSON.parse(mesh.pair.ok('query', '/1.0/x-health')) as HealthReport).findings.filter(({ check }) => check === 'mesh');
+
+const reaches = (): object[] => (JSON.parse(mesh.pair.ok('query', '/1.0/x-health/meshes')) as MeshEnd[]).map((end) => end.reaches);
 
 const untilHealthy = (): Promise<void> => until(() => findings().length === 0, 30_000, 'the mesh to be healthy');
 
@@ -39,8 +42,10 @@ test("a member's firewall is named with a command that opens the port", async ()
   onHost('m2', `nft 'table inet own { chain input { type filter hook input priority 0; udp dport 1000-9999 drop; }; }'`);
   const found = findings();
   expect(found).toMatchObject([{ member: 'm2', severity: 'critical', message: expect.stringMatching(/"m1".*"inet own input".*4789/) }]);
+  expect(reaches()).toEqual([{ m2: 'underlay' }, { m1: 'underlay' }]);
   onHost('m2', found[0]?.commands.join('\n') ?? '');
   await untilHealthy();
+  expect(reaches()).toEqual([{ m2: 'full' }, { m1: 'full' }]);
   onHost('m2', 'nft delete table inet own');
 });
 

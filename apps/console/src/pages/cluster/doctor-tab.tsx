@@ -47,23 +47,20 @@ export function DoctorTab({ host }: { readonly host: Host }): ReactNode {
               columns={[
                 {
                   title: 'Check',
-                  width: '18%',
-                  cell: ({ name, area }) => (
+                  width: '22%',
+                  cell: ({ name, area, status }) => (
                     <>
-                      <strong>{name}</strong>
-                      <div className="hint">{AREAS[area]}</div>
+                      <Status status={STATUSES[status].text} tone={STATUSES[status].tone} />
+                      <div className="hint">
+                        {AREAS[area]}: {name}
+                      </div>
                     </>
                   ),
                 },
                 {
-                  title: 'Status',
-                  width: '1%',
-                  cell: ({ status }) => <Status status={STATUSES[status].text} tone={STATUSES[status].tone} />,
-                },
-                {
                   title: 'Finding and remedy',
                   cell: ({ detail, advice }) => (
-                    <div className="log-message">
+                    <div className="host-text">
                       {detail}
                       <div className="muted">{advice}</div>
                     </div>

@@ -65,7 +65,7 @@ export function LogTab({ host }: { readonly host: Host }): ReactNode {
                 {
                   title: 'Message',
                   cell: (entry) => (
-                    <div className="log-message">
+                    <div className="host-text">
                       {entry.message}
                       <div className="hint">{contextOf(entry)}</div>
                     </div>

@@ -48,9 +48,9 @@ export function NicsTab({ host }: { readonly host: Host }): ReactNode {
               },
               {
                 title: 'State',
-                cell: ({ state, speed }) => (
+                cell: ({ state, speed, type }) => (
                   <>
-                    <Status status={sentenceOf(state)} tone={TONES[state]} />
+                    <Status status={sentenceOf(state)} tone={type === 'bridge' && state === 'no-carrier' ? 'neutral' : TONES[state]} />
                     {speed !== null && state === 'up' && <div className="hint">{speedOf(speed)}</div>}
                   </>
                 ),
@@ -69,4 +69,12 @@ export function NicsTab({ host }: { readonly host: Host }): ReactNode {
 }
 
 const Lines = ({ texts }: { readonly texts: readonly string[] }): ReactNode =>
-  texts.length === 0 ? <None /> : texts.map((text) => <div key={text}>{text}</div>);
+  texts.length === 0 ? (
+    <None />
+  ) : (
+    texts.map((text) => (
+      <div key={text} className="host-text">
+        {text}
+      </div>
+    ))
+  );

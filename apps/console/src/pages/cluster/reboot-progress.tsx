@@ -47,7 +47,7 @@ export function RebootProgress({ of }: { readonly of?: string }): ReactNode {
           columns={[
             { title: 'Member', width: '20%', cell: ({ member }) => <strong>{member}</strong> },
             { title: 'Status', width: '20%', cell: ({ status }) => <Status status={sentenceOf(status)} tone={TONES[status]} /> },
-            { title: 'Details', cell: ({ message }) => (message === '' ? <None /> : <div className="log-message">{message}</div>) },
+            { title: 'Details', cell: ({ message }) => (message === '' ? <None /> : <div className="host-text">{message}</div>) },
           ]}
         />
       </Card>

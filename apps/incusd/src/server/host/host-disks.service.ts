@@ -1,10 +1,11 @@
 import { realpath } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import type { DiskSmart, HostDisk } from '@incus/api/host/host.js';
 import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type BlockDevice, listDisks, partsOf, probeDisk, stablePaths } from '@incus/drivers/host/disks/disk-list.js';
+import { type BlockDevice, listDisks, mountsOf, partsOf, probeDisk, stablePaths } from '@incus/drivers/host/disks/disk-list.js';
 import { readMounts } from '@incus/drivers/host/disks/mount.js';
 import { readSmart } from '@incus/drivers/host/disks/smart-details.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
@@ -35,9 +36,11 @@ export class HostDisksService {
     await atOnce(disks, DISKS_AT_ONCE, async (disk) => {
       const device = `/dev/${disk.kname}`;
       const devices = partsOf(disk).map(({ kname }) => `/dev/${kname}`);
+      // Without udev, lsblk knows no UUIDs.
+      const isMountedAs = (pool: string): boolean => mountsOf(disk).includes(join(ownFolder, 'storage-pools', pool));
       const users = [
         ...pools
-          .filter(({ config }) => holdsSource(disk, config['source'] ?? '', mountPoints))
+          .filter(({ name, config }) => isMountedAs(name) || holdsSource(disk, config['source'] ?? '', mountPoints))
           .map(({ name }) => link(DEFAULT_PROJECT, 'storage-pools', name)),
         ...new Set(passed.filter((one) => devices.includes(one.device)).map(({ url }) => url)),
       ];
