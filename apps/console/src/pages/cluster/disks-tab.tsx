@@ -114,7 +114,7 @@ function Health({ disk, smart }: { readonly disk: HostDisk; readonly smart: Disk
       <button
         type="button"
         className="smart-verdict"
-        aria-label={`SMART of ${disk.name}`}
+        title={`SMART of ${disk.name}`}
         onClick={() => openDialog(<SmartDialog disk={disk} smart={smart} />)}
       >
         <SmartVerdict smart={smart} />
