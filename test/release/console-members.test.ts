@@ -1,4 +1,5 @@
-/** Mesh networks and rolling reboots in the console, on three members with fake drivers. Each test begins where the last one ended. */
+/** Mesh networks, rolling reboots and the disks of members in the console. Each test begins where the last one ended. */
+import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
@@ -6,6 +7,7 @@ import type { MeshEnd } from '@incus/api/networks/mesh-state.js';
 import type { Visitor } from '../fixtures/console/browser.js';
 import { ConsoleBed, withBrowser } from '../fixtures/console/console-bed.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { TestDisks } from '../fixtures/test-disks.js';
 import { until } from '../fixtures/until.js';
 import { ROOT } from '../harness/root.js';
 
@@ -143,4 +145,36 @@ withBrowser('mesh networks and reboots in the console', () => {
     await admin.click('Dismiss');
     await admin.page.getByText('Last rolling reboot').waitFor({ state: 'detached' });
   });
+});
+
+withBrowser('the disks of members in the console', () => {
+  test('a pool gets a chosen disk on one member, and a loop file on the other', async () => {
+    const disks = new TestDisks();
+    const disk = disks.add();
+    const cluster = await FakeCluster.startRealIn({ PATH: disks.path() }, 'console-disks', 2);
+    const bed = await ConsoleBed.start(cluster.member(1));
+    const sourceOn = (member: string): string => cluster.ok(1, 'storage', 'get', 'fast', 'source', `--target=${member}`).trim();
+    try {
+      const admin = await bed.logIn(cluster.member(1));
+      await admin.go('/cluster/m2/disks');
+      await admin.click('Create pool');
+      await admin.fill('Name', 'fast');
+      await admin.select('Driver', 'btrfs');
+      await admin.fill(`Type ${disk} to confirm`, disk);
+      expect(await admin.dialog.getByRole('button', { name: 'Create', exact: true }).isDisabled()).toBe(true);
+      await admin.select('Disk on m1', 'loop');
+      await admin.inspect('pool-create-members');
+      await admin.submit();
+      expect(sourceOn('m1')).toMatch(/disks\/fast\.img$/);
+      expect(sourceOn('m2')).toBe(
+        execFileSync('blkid', ['--probe', '-s', 'UUID', '-o', 'value', `/dev/${disk}`], { encoding: 'utf8' }).trim(),
+      );
+      await admin.close();
+    } finally {
+      await bed.dispose();
+      for (const index of [1, 2]) await cluster.member(index).discard();
+      await cluster.dispose();
+      disks.dispose();
+    }
+  }, 300_000);
 });

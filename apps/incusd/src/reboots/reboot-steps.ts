@@ -44,6 +44,7 @@ export class RebootSteps {
     const { rebootCommand, paths } = this.settings;
     const options = { env: { PATH, INCUS_DIR: paths.dir }, timeoutMs: REBOOT_MS };
     const { exitCode, stderr } = await run(['/bin/sh', '-c', rebootCommand], options);
-    if (exitCode !== 0) throw new Fault('internal', `The reboot command ended with status ${exitCode}: ${stderr.trim().slice(-500)}`);
+    const said = stderr.trim().slice(-500);
+    if (exitCode !== 0) throw new Fault('internal', `The reboot command ended with status ${exitCode}${said && `: ${said}`}`);
   }
 }

@@ -12,7 +12,7 @@ import { Table } from '../../ui/table.js';
 import { Badge, None } from '../../ui/values.js';
 import { usersOf } from '../objects/users.js';
 import { CreatePool } from '../storage/create-pool.js';
-import { disksUrl } from '../storage/disks.js';
+import { disksUrl, type MemberDisk } from '../storage/disks.js';
 import { takesDisk, useUsableDrivers } from '../storage/pool-form.js';
 import { type Host, hostUrl, targetOf } from './hosts.js';
 import { SmartDialog, SmartVerdict } from './smart-dialog.js';
@@ -26,7 +26,6 @@ export function DisksTab({ host }: { readonly host: Host }): ReactNode {
   const member = targetOf(host) ?? '';
   const disks = useApi<HostDisk[]>(disksUrl(member), { refresh: 'actions' });
   const smart = useApi<DiskSmart[]>(hostUrl(host, '/1.0/x-host/smart'), { refresh: 'actions' });
-  const canCreatePool = useUsableDrivers().some(({ sources }) => sources.some(takesDisk));
   const smartOf = (disk: HostDisk): DiskSmart | undefined => smart.data?.find(({ name }) => name === disk.name);
   const failures = new Set(smart.data?.filter(({ status }) => status === 'unknown').map(({ message }) => message));
   const refresh = (
@@ -71,18 +70,9 @@ export function DisksTab({ host }: { readonly host: Host }): ReactNode {
                   ),
                 },
                 { title: 'Type', isMinor: true, cell: (disk) => kindOf(disk) || <None /> },
-                { title: 'Size', isNumber: true, sortBy: ({ size }) => size, cell: ({ size }) => formatBytes(size) },
-                { title: 'Used by', cell: (disk) => <Usage disk={disk} /> },
+                { title: 'Size', isNumber: true, isMinor: true, sortBy: ({ size }) => size, cell: ({ size }) => formatBytes(size) },
+                { title: 'Used by', cell: (disk) => <Usage member={member} disk={disk} /> },
                 { title: 'SMART', cell: (disk) => <Health disk={disk} smart={smartOf(disk)} /> },
-                canCreatePool && {
-                  title: 'Actions',
-                  cell: (disk) =>
-                    disk.empty && (
-                      <Button isSmall onClick={() => openDialog(<CreatePool disk={{ member, disk }} />)}>
-                        Create pool
-                      </Button>
-                    ),
-                },
               ]}
             />
           </Card>
@@ -92,8 +82,20 @@ export function DisksTab({ host }: { readonly host: Host }): ReactNode {
   );
 }
 
-function Usage({ disk: { empty, used_by, contents } }: { readonly disk: HostDisk }): ReactNode {
-  if (empty) return <Badge tone="info">Empty</Badge>;
+function Usage({ member, disk }: MemberDisk): ReactNode {
+  const { empty, used_by, contents } = disk;
+  const canCreatePool = useUsableDrivers().some(({ sources }) => sources.some(takesDisk));
+  if (empty)
+    return (
+      <div className="row">
+        <Badge tone="info">Empty</Badge>
+        {canCreatePool && (
+          <Button isSmall onClick={() => openDialog(<CreatePool disk={{ member, disk }} />)}>
+            Create pool
+          </Button>
+        )}
+      </div>
+    );
   return (
     <>
       {usersOf(used_by).map(({ url, kind }) => (

@@ -121,7 +121,7 @@ function Reach({ end }: { readonly end: MeshEnd | undefined }): ReactNode {
   return Object.entries({ ...TROUBLES, full: 'Reaches' }).map(
     ([reach, text]) =>
       having(reach).length > 0 && (
-        <div key={reach}>
+        <div key={reach} className="mesh-reach">
           <Status status={`${text} ${having(reach).join(', ')}`} tone={reach === 'full' ? 'good' : 'bad'} />
         </div>
       ),
