@@ -245,7 +245,7 @@ withBrowser('administration in the console', () => {
       await admin.click('Start upgrade');
       await admin.submit();
       await admin.sees(`The upgrade stopped at member "${planned[0]}"`);
-      await admin.page.getByRole('alert').getByText('No space left on device').waitFor();
+      await admin.page.getByRole('alert').getByText('No space left on device', { exact: true }).waitFor();
       await admin.sees('To go back, install version');
       await admin.inspect('upgrade-failed');
       expect(query(`/1.0/x-upgrade/command?target=${planned[1]}`)).toMatchObject({ status: 'never-run' });

@@ -145,9 +145,11 @@ describe('the real manual', () => {
   });
 
   test('the web console links to pages and sections that exist', () => {
-    const directory = join(ROOT, 'apps/console/src');
-    const links = filesBelow(directory, '.tsx')
-      .flatMap((name) => all(readFileSync(join(directory, name), 'utf8'), /(?:manual=|manual: |ManualLink page=)(\{.*?\}|\S+)/g))
+    const sources = (directory: string, ending: string): string[] =>
+      filesBelow(join(ROOT, directory), ending).map((name) => readFileSync(join(ROOT, directory, name), 'utf8'));
+    // The network types name their own pages.
+    const links = [...sources('apps/console/src', '.tsx'), ...sources('libs/drivers/src/network', '.type.ts')]
+      .flatMap((source) => all(source, /(?:manual=|manual: |ManualLink page=)(\{.*?\}|\S+)/g))
       .flatMap((value) => all(value, /(?<!=== )['"]([\w/#-]+)['"]/g));
     expect(links).toContain('networks/ovn');
     expect(links.filter((link) => !hasContent(`/${link.replace(/(#|$)/, '.html$1')}`))).toEqual([]);
