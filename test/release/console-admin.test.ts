@@ -230,7 +230,7 @@ withBrowser('administration in the console', () => {
     test("a member's configuration is saved", async () => {
       await admin.click('Configuration');
       await admin.fill('Failure domain', 'rack-2');
-      await admin.fill('scheduler.instance', 'manual');
+      await admin.select('scheduler.instance', 'manual');
       await admin.inspect('member-configuration');
       await admin.click('Review changes');
       await admin.submit();

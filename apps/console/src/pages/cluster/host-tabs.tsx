@@ -1,15 +1,16 @@
-import { lazy, type ReactNode, Suspense } from 'react';
+import { type ReactNode, Suspense } from 'react';
 import { useMay } from '../../api/session.js';
 import { isSilent } from '../../text/members.js';
+import { lazyComponent } from '../../ui/lazy.js';
 import { Empty, Loading } from '../../ui/notice.js';
 import { Card, type Tab } from '../../ui/page.js';
 import type { Host } from './hosts.js';
 
 const TABS = [
-  { id: 'disks', title: 'Disks', Content: lazy(async () => ({ default: (await import('./disks-tab.js')).DisksTab })) },
-  { id: 'nics', title: 'NICs', Content: lazy(async () => ({ default: (await import('./nics-tab.js')).NicsTab })) },
-  { id: 'log', title: 'Log', Content: lazy(async () => ({ default: (await import('./log-tab.js')).LogTab })) },
-  { id: 'doctor', title: 'Doctor', Content: lazy(async () => ({ default: (await import('./doctor-tab.js')).DoctorTab })) },
+  { id: 'disks', title: 'Disks', Content: lazyComponent(async () => (await import('./disks-tab.js')).DisksTab) },
+  { id: 'nics', title: 'NICs', Content: lazyComponent(async () => (await import('./nics-tab.js')).NicsTab) },
+  { id: 'log', title: 'Log', Content: lazyComponent(async () => (await import('./log-tab.js')).LogTab) },
+  { id: 'doctor', title: 'Doctor', Content: lazyComponent(async () => (await import('./doctor-tab.js')).DoctorTab) },
 ];
 
 /** The tabs about the host of a member or a single server. Only administrators have them. */

@@ -1,5 +1,5 @@
 import { Controller, Get, Inject } from '@nestjs/common';
-import { readHostNics } from '@incus/drivers/host/network/host-nics.js';
+import { readHostNics } from '@incus/drivers/host/resources/host-nics.js';
 import { Settings } from '../../config/settings.js';
 import { type Reply, sync } from '../../http/reply.js';
 import { readDaemonLog } from './daemon-log.js';

@@ -64,7 +64,11 @@ export async function stablePaths(tree = new SysTree()): Promise<Map<string, str
 export async function probeDisk(device: string): Promise<string[]> {
   try {
     const handle = await open(device, constants.O_RDONLY | constants.O_EXCL);
-    await handle.read(Buffer.alloc(PROBE_BYTES), 0, PROBE_BYTES, 0).finally(() => handle.close());
+    try {
+      await handle.read(Buffer.alloc(PROBE_BYTES), 0, PROBE_BYTES, 0);
+    } finally {
+      await handle.close();
+    }
     const types = await runOk(['wipefs', '--no-act', '--noheadings', '--output', 'TYPE', device], { timeoutMs: 30_000 });
     return [...new Set(types.split(/\s+/).filter(Boolean))].map((type) => `${type} signature`);
   } catch (error) {

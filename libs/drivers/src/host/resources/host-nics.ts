@@ -1,6 +1,6 @@
 import type { HostNic } from '@incus/api/host/host.js';
-import { SysTree } from '../resources/sys-tree.js';
-import { ipShow } from './ip.js';
+import { SysTree } from './sys-tree.js';
+import { ipShow } from '../network/ip.js';
 
 interface IpAddresses {
   readonly ifname: string;
