@@ -1,6 +1,6 @@
 /** Mesh networks, rolling reboots and the disks of members in the console. Each test begins where the last one ended. */
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { MeshEnd } from '@incus/api/networks/mesh-state.js';
@@ -26,7 +26,7 @@ withBrowser('mesh networks and reboots in the console', () => {
     admin.page.route(`**${route}`, (request) => request.fulfill({ json: { type: 'sync', status_code: 200, metadata } }));
 
   beforeAll(async () => {
-    cluster = await FakeCluster.startIn({ INCUS_REBOOT_COMMAND: REBOOT }, 'console-members', 3);
+    cluster = await FakeCluster.startIn({ INCUS_REBOOT_COMMAND: REBOOT, INCUS_FAKE_CEPHFS: '1' }, 'console-members', 3);
     ok('storage', 'create', 'local', 'dir');
     ok('profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=local');
     bed = await ConsoleBed.start(cluster.member(1));
@@ -114,6 +114,24 @@ withBrowser('mesh networks and reboots in the console', () => {
     await admin.fill('Address', 'nowhere');
     await expect(admin.submit()).rejects.toThrow('core.https_floating_address');
     await admin.click('Cancel');
+  });
+
+  test('a CephFS pool is shared, so its volumes need no member, and it offers no disks or buckets', async () => {
+    await admin.go('/storage');
+    await admin.click('Create pool');
+    await admin.fill('Name', 'files');
+    await admin.select('Driver', 'cephfs');
+    await admin.fill('File system and directory', 'myfs/incus');
+    expect(await admin.dialog.locator('.equal-command pre').textContent()).toBe('incus storage create files cephfs cephfs.path=myfs/incus');
+    // The fake driver takes only a directory of the host.
+    const source = mkdtempSync(join(cluster.member(1).dir, 'cephfs-'));
+    ok('storage', 'create', 'files', 'cephfs', ...[1, 2, 3].map((index) => `--member-config=m${index}:source=${source}`));
+    await admin.go('/storage/files');
+    await admin.click('Create volume');
+    await admin.fill('Name', 'uploads');
+    expect(await admin.page.getByText(/^(Member|Type|Upload|Buckets)$/).count()).toBe(0);
+    await admin.submit();
+    expect(read('/1.0/storage-pools/files/volumes/custom/uploads')).toMatchObject({ location: '' });
   });
 
   test('a member is rebooted, and a rolling reboot stops at the first failure', async () => {
