@@ -55,6 +55,17 @@ export interface DirectoryEntry {
   readonly attributes: FileAttributes;
 }
 
+/** A file that stays open. Its methods reach that file, whatever its path leads to by then. Its streams do not close it. */
+export interface OpenFile {
+  writer(): Writable;
+  reader(): Readable;
+  stat(): Promise<FileAttributes>;
+  setStat(attributes: FileAttributes): Promise<void>;
+  /** Writes it to the disk, if the server can be asked for that. */
+  sync(): Promise<void>;
+  close(): Promise<void>;
+}
+
 interface Reply {
   readonly type: number;
   readonly body: PacketReader;
@@ -200,6 +211,24 @@ export class SftpClient {
     return new SftpWriteStream(this, () => Promise.resolve(handle));
   }
 
+  /** @param flags Of `OpenFlag`. */
+  async open(file: string, flags: number, attributes: FileAttributes = {}): Promise<OpenFile> {
+    const handle = await this.openFile(file, flags, attributes);
+    const opened = (): Promise<Buffer> => Promise.resolve(handle);
+    const isUnsupported = (error: unknown): boolean => error instanceof SftpError && error.code === SftpStatus.Unsupported;
+    return {
+      writer: () => new SftpWriteStream(this, opened, true),
+      reader: () => contentStream(this.chunks(opened, 0, true)),
+      stat: async () => (await this.request(Packet.FStat, (packet) => packet.bytes(handle), Packet.Attrs)).attributes(),
+      setStat: (wanted) => this.command(Packet.FSetStat, (packet) => packet.bytes(handle).attributes(wanted)),
+      sync: () =>
+        this.command(Packet.Extended, (packet) => packet.text('fsync@openssh.com').bytes(handle)).catch((error: unknown) =>
+          isUnsupported(error) ? undefined : Promise.reject(error),
+        ),
+      close: () => this.closeHandle(handle),
+    };
+  }
+
   /** @internal For the streams. */
   openFile(file: string, flags: number, attributes: FileAttributes = {}): Promise<Buffer> {
     return this.handle(Packet.Open, (packet) => packet.text(file).uint32(flags).attributes(attributes));
@@ -215,7 +244,7 @@ export class SftpClient {
     return this.command(Packet.Close, (packet) => packet.bytes(handle));
   }
 
-  private async *chunks(open: () => Promise<Buffer>, from: number): AsyncGenerator<Buffer> {
+  private async *chunks(open: () => Promise<Buffer>, from: number, staysOpen = false): AsyncGenerator<Buffer> {
     const handle = await open();
     const ask = (offset: number, length: number) => {
       const data = this.readAt(handle, offset, length);
@@ -235,7 +264,7 @@ export class SftpClient {
       }
     } finally {
       await Promise.allSettled(ahead.map(({ data }) => data));
-      if (this.ended === undefined) await this.closeHandle(handle);
+      if (this.ended === undefined && !staysOpen) await this.closeHandle(handle);
     }
   }
 
@@ -338,7 +367,7 @@ export class SftpClient {
   }
 }
 
-const writeFlags = (append: boolean): number => OpenFlag.Write | OpenFlag.Create | (append ? OpenFlag.Append : OpenFlag.Truncate);
+export const writeFlags = (append: boolean): number => OpenFlag.Write | OpenFlag.Create | (append ? OpenFlag.Append : OpenFlag.Truncate);
 
 const contentStream = (chunks: AsyncGenerator<Buffer>): Readable =>
   Readable.from(chunks, { objectMode: false, highWaterMark: CHUNK_BYTES * 4 });
@@ -362,6 +391,7 @@ class SftpWriteStream extends Writable {
   constructor(
     private readonly sftp: SftpClient,
     private readonly openFile: () => Promise<Buffer>,
+    private readonly staysOpen = false,
   ) {
     super({ highWaterMark: IN_FLIGHT_BYTES });
   }
@@ -404,7 +434,7 @@ class SftpWriteStream extends Writable {
 
   private async finish(): Promise<void> {
     await Promise.all(this.pending);
-    await this.sftp.closeHandle(this.fileHandle!);
+    if (!this.staysOpen) await this.sftp.closeHandle(this.fileHandle!);
     if (this.failure !== undefined) throw this.failure;
   }
 }

@@ -9,6 +9,7 @@ export const Packet = {
   LStat: 7,
   FStat: 8,
   SetStat: 9,
+  FSetStat: 10,
   OpenDir: 11,
   ReadDir: 12,
   Remove: 13,
@@ -24,6 +25,7 @@ export const Packet = {
   Data: 103,
   Name: 104,
   Attrs: 105,
+  Extended: 200,
 } as const;
 
 export const SftpStatus = { Ok: 0, Eof: 1, NoSuchFile: 2, PermissionDenied: 3, Failure: 4, Unsupported: 8 } as const;

@@ -10,6 +10,7 @@ test.each([
   ['10GB', 'GiB', '10GB'],
   ['50%', 'GiB', '50%'],
   ['', 'GiB', ''],
+  ['2,048', 'MiB', '2,048'],
   ['many', 'GiB', 'many'],
 ])('%j with the unit %s is sent as %j', (amount, unit, text) => expect(textOf({ amount, unit }, BYTES)).toBe(text));
 

@@ -27,10 +27,13 @@ export function quantityOf(value: string, { usual, bare }: Scale): Quantity {
   return amount === undefined ? { amount: value, unit: usual } : { amount, unit: unit || bare };
 }
 
+/** `2,048` is two thousand in some countries, and two in others. */
+export const isAmbiguous = (amount: string): boolean => /^\s*[1-9]\d{0,2}[.,]\d{3}(?!\d)/.test(amount);
+
 /** The API takes no fractions, so 1.5 GiB becomes `1536MiB`. A unit that was typed with the amount wins, also `20G`. */
 export function textOf({ amount, unit: chosen }: Quantity, { units, fractions }: Scale): string {
   const [, digits, typed = ''] = /^(\d+(?:[.,]\d+)?)([A-Za-z%]*)$/.exec(amount.replaceAll(' ', '')) ?? [];
-  if (digits === undefined) return amount.trim();
+  if (digits === undefined || isAmbiguous(digits)) return amount.trim();
   const isMeant = (known: string): boolean => [known, known.charAt(0)].some((form) => form.toLowerCase() === typed.toLowerCase());
   const unit = typed === '' ? chosen : units.includes(typed) ? typed : (units.find(isMeant) ?? typed);
   const number = Number(digits.replace(',', '.'));
@@ -40,5 +43,3 @@ export function textOf({ amount, unit: chosen }: Quantity, { units, fractions }:
 
 /** `20GiB` as `20 GiB`. */
 export const spaced = (value: string): string => value.replace(/^(\d+)(?=[A-Za-z])/, '$1 ');
-
-export const sizeOf = (amount: string): string => textOf({ amount, unit: BYTES.usual }, BYTES);

@@ -1,5 +1,5 @@
 import { type ComponentProps, type ReactNode, useState } from 'react';
-import { BYTES, type Quantity, quantityOf, type Scale, textOf } from '../text/quantities.js';
+import { BYTES, isAmbiguous, type Quantity, quantityOf, type Scale, textOf } from '../text/quantities.js';
 import { Field, type Labelled, type Valued, VERBATIM } from './fields.js';
 
 type Rest<Tag extends 'input' | 'select'> = Omit<ComponentProps<Tag>, 'value' | 'onChange' | 'children'>;
@@ -20,6 +20,7 @@ export function QuantityInput({ label, value, onChange, scale = BYTES, placehold
       <input
         {...VERBATIM}
         inputMode="decimal"
+        ref={(input) => input?.setCustomValidity(isAmbiguous(shown.amount) ? 'Write the number without a thousands separator' : '')}
         placeholder={shown.unit === fallback.unit ? fallback.amount : placeholder}
         {...rest}
         value={shown.amount}

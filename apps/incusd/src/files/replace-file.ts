@@ -1,43 +1,57 @@
 import { randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { invalid } from '@incus/base/fault.js';
+import { faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { isMissing, type SftpClient, SftpError } from '@incus/client/sftp-client.js';
-import { type FileAttributes, isRegular, isSymlink } from '@incus/client/sftp-packets.js';
+import { isMissing, type OpenFile, type SftpClient, SftpError } from '@incus/client/sftp-client.js';
+import { type FileAttributes, isRegular, isSymlink, OpenFlag } from '@incus/client/sftp-packets.js';
 
 /** As in Linux. */
 const LINKS_MAX = 40;
 
 /**
- * Writes a file under a temporary name beside its place, and renames it when it is whole. After a failure the old file is unchanged.
- * An existing file keeps its owner and mode.
+ * Writes a file under a temporary name beside its place, and renames it when it is whole. An existing file keeps its owner and mode.
+ * A user of the guest may put a link in the place of the temporary file, so only the rename goes by its name.
  * @param ownNew Gives a file that did not exist its owner and mode.
  */
 export async function replaceFile(
   client: SftpClient,
   path: string,
   content: AsyncIterable<Uint8Array>,
-  ownNew: (path: string) => Promise<void>,
+  ownNew: (file: OpenFile) => Promise<void>,
 ): Promise<void> {
   const { target, old } = await followLinks(client, path);
   if (old !== undefined && !isRegular(old)) throw invalid(`${quote(path)} cannot be replaced: it is not a regular file`);
   const temporary = `${posix.dirname(target).replace(/\/$/, '')}/.incus-upload-${randomBytes(8).toString('hex')}`;
-  const file = await client.openWriteStream(temporary, { mode: 0o600 });
+  const file = await client.open(temporary, OpenFlag.Read | OpenFlag.Write | OpenFlag.Create | OpenFlag.Exclusive, { mode: 0o600 });
+  let isOnlyCopy = false;
   try {
     // The agent of a VM ignores the mode of a new file.
-    await client.setStat(temporary, { mode: 0o600 });
-    await pipeline(content, file);
-    await (old === undefined ? ownNew(temporary) : ownAs(client, temporary, old));
-    await client.rename(temporary, target).catch(async (error: unknown) => {
+    await file.setStat({ mode: 0o600 });
+    await pipeline(content, file.writer());
+    await (old === undefined ? ownNew(file) : ownAs(file, old));
+    await file.sync();
+    try {
+      await client.rename(temporary, target);
+    } catch (error) {
+      if (!(error instanceof SftpError)) throw error;
+      if (!/busy/i.test(error.detail)) {
+        // Windows cannot rename a file that is open.
+        await file.close();
+        return await client.rename(temporary, target);
+      }
       // A file that is a mount point cannot be renamed over.
-      if (!(error instanceof SftpError) || !/busy/i.test(error.detail)) throw error;
-      await pipeline(await client.openReadStream(temporary), client.createWriteStream(target));
+      const overwritten = await client.openWriteStream(target);
+      isOnlyCopy = true;
+      await pipeline(file.reader(), overwritten);
+      isOnlyCopy = false;
       await client.remove(temporary);
-    });
+    }
+    await file.close();
   } catch (error) {
+    if (isOnlyCopy) throw faultFrom(`${quote(path)} is incomplete. The whole upload is in ${quote(temporary)}`, error);
     // If this fails too, the guest's file server is gone, and the first error says so.
-    await client.remove(temporary).catch(() => undefined);
+    await Promise.allSettled([file.close(), client.remove(temporary)]);
     throw error;
   }
 }
@@ -54,9 +68,9 @@ async function followLinks(client: SftpClient, path: string): Promise<{ target: 
   throw invalid(`${quote(path)} cannot be replaced: too many levels of symbolic links`);
 }
 
-async function ownAs(client: SftpClient, path: string, { uid = 0, gid = 0, mode = 0 }: FileAttributes): Promise<void> {
-  const current = await client.stat(path);
+async function ownAs(file: OpenFile, { uid = 0, gid = 0, mode = 0 }: FileAttributes): Promise<void> {
+  const current = await file.stat();
   // The owner comes first, because its change clears the setuid bit. Windows has no owners.
-  if ((current.uid ?? 0) !== uid || (current.gid ?? 0) !== gid) await client.setStat(path, { uid, gid });
-  await client.setStat(path, { mode: mode & 0o7777 });
+  if ((current.uid ?? 0) !== uid || (current.gid ?? 0) !== gid) await file.setStat({ uid, gid });
+  await file.setStat({ mode: mode & 0o7777 });
 }

@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { Fault, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { isMissing, SftpClient, SftpError } from '@incus/client/sftp-client.js';
+import { isMissing, SftpClient, SftpError, type OpenFile, writeFlags } from '@incus/client/sftp-client.js';
 import { type FileAttributes, isDirectory, isRegular, isSymlink, SftpStatus } from '@incus/client/sftp-packets.js';
 import { readAll } from '../http/body.js';
 import type { FileTree } from './file-tree.js';
@@ -106,10 +106,12 @@ export class TreeFiles {
       const existed = (await statIfThere(client, path)) !== undefined;
       // Appending to what is not there is an error in Incus, not a creation.
       if (options.append && !existed) throw notFound('Not Found');
-      const writing = client.openWriteStream(path, { mode: options.mode ?? FILE_MODE }, options).then((file) => pipeline(content, file));
-      await named('open', path, writing);
-      // An agent in a virtual machine does not look at the mode before.
-      if (!existed) await own(client, path, { ...options, mode: options.mode ?? FILE_MODE }, () => client.remove(path));
+      const mode = options.mode ?? FILE_MODE;
+      const file = await named('open', path, client.open(path, writeFlags(options.append), { mode }));
+      await named('open', path, pipeline(content, file.writer()));
+      // An agent in a virtual machine does not look at the mode before. The path may be a user's link by now.
+      if (!existed) await own(file, { ...options, mode }, () => client.remove(path));
+      await named('open', path, file.close());
     });
     this.tree.announce('pushed', path);
   }
@@ -117,8 +119,7 @@ export class TreeFiles {
   /** As {@link writeFile}, but the file is whole at every moment: the old one or the new one. */
   async replaceFile(path: string, content: AsyncIterable<Uint8Array>, options: Ownership): Promise<void> {
     await this.change((client) => {
-      const ownNew = (file: string): Promise<void> =>
-        own(client, file, { ...options, mode: options.mode ?? FILE_MODE }, () => client.remove(file));
+      const ownNew = (file: OpenFile): Promise<void> => own(file, { ...options, mode: options.mode ?? FILE_MODE });
       return named('replace', path, replaceFile(client, path, content, ownNew));
     });
     this.tree.announce('pushed', path);
@@ -138,7 +139,9 @@ export class TreeFiles {
     await this.change(async (client) => {
       if ((await statIfThere(client, path)) !== undefined) return;
       await named('mkdir', path, client.mkdir(path, { mode: options.mode ?? DIRECTORY_MODE }));
-      await own(client, path, { ...options, mode: options.mode ?? DIRECTORY_MODE }, () => client.rmdir(path));
+      await own({ setStat: (wanted) => client.setStat(path, wanted) }, { ...options, mode: options.mode ?? DIRECTORY_MODE }, () =>
+        client.rmdir(path),
+      );
       this.tree.announce('pushed', path);
     });
   }
@@ -246,12 +249,12 @@ const ownerOf = ({ uid, gid, mode }: Ownership): { uid?: number; gid?: number; m
 });
 
 /** Gives a new file its owner and mode. If the owner is impossible, the file is removed: a second try would find it, and leave it to root. */
-async function own(client: SftpClient, path: string, wanted: Ownership, remove: () => Promise<void>): Promise<void> {
+async function own(file: Pick<OpenFile, 'setStat'>, wanted: Ownership, remove?: () => Promise<void>): Promise<void> {
   try {
-    await client.setStat(path, ownerOf(wanted));
+    await file.setStat(ownerOf(wanted));
   } catch (error) {
     if (!(error instanceof SftpError) || !error.isUnmappedOwner) throw error;
-    await remove();
+    await remove?.();
     throw new Fault('invalid', `The owner ${wanted.uid ?? 0}:${wanted.gid ?? 0} is outside the ID map of the instance`);
   }
 }

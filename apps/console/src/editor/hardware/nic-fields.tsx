@@ -25,7 +25,11 @@ export function NicFields(props: DeviceFieldsProps): ReactNode {
   // A network without a kind of NIC of its own is a bridge.
   const nicType = network && metadata?.configs['devices']?.[`nic_${network.type}`] ? network.type : undefined;
   const hasAcls = metadata && keysOf(metadata, sourceOf(owner, draft.device, nicType)).some(({ name }) => name === 'security.acls');
-  const address: ConfigMap = network ? { 'ipv4.address': 'Empty: any free one, by DHCP.' } : { vlan: 'Empty: untagged.' };
+  // An option that is set stays in view after a change of the network.
+  const address: ConfigMap = {
+    ...((network !== undefined || 'ipv4.address' in draft.device) && { 'ipv4.address': 'Empty: any free one, by DHCP.' }),
+    ...((network === undefined || 'vlan' in draft.device) && { vlan: 'Empty: untagged.' }),
+  };
   const defaults = draft.device['security.acls'] && {
     'security.acls.default.ingress.action': 'What matches no rule.',
     'security.acls.default.egress.action': 'What matches no rule.',

@@ -86,7 +86,7 @@ export function AppEditor({ app }: { readonly app: string }): ReactNode {
         )}
         <Checkbox
           label="Remember it in this browser, to edit it later"
-          hint="The server keeps no Compose file. The browser stores it unencrypted, with its variables, until you log out."
+          hint="The server keeps no Compose file. The browser stores it unencrypted, with its variables, until you choose Log out or delete the site's data."
           value={draft.isRemembered}
           onChange={(isRemembered) => change({ isRemembered })}
         />

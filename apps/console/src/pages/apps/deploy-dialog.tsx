@@ -28,12 +28,12 @@ export function DeployDialog({ draft, planned: { text, post, plan, warnings }, i
   const exists = plan.unchanged > 0 || plan.changes.some(({ action }) => action !== 'create');
   const deploy = async (): Promise<void> => {
     const link = appPage({ name, project });
-    drafts.keep(draft);
     await startOperation('POST', appendQuery('/1.0/x-apply', { project }), body, {
       title: `Deploy ${name}`,
       link,
       onSuccess(operation) {
         reportOutcome(operation);
+        drafts.keep(draft);
         // After a failure, "New app" still has the draft.
         if (isNew && drafts.get('')?.form === draft.form && drafts.get('')?.compose === draft.compose) drafts.forget('');
       },

@@ -1,7 +1,7 @@
 import { ExternalLink } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { Stack, StackService } from '@incus/api/server/stack.js';
-import { useMembers } from '../../api/session.js';
+import { useMembers, useSession } from '../../api/session.js';
 import { None, Status, type Tone } from '../../ui/values.js';
 import { publishedPort } from './published-port.js';
 
@@ -19,6 +19,8 @@ export const StackStatus = ({ stack: { status } }: { readonly stack: Stack }): R
 /** The published ports, as links where a browser can open them. */
 export function Ports({ services }: { readonly services: readonly StackService[] }): ReactNode {
   const members = useMembers();
+  // Browsers send cookies to every port of a host, so a tenant's service would get those of SSO.
+  const hasCookies = useSession().server.auth_user_method === 'oidc';
   const ports = services.flatMap(({ ports: texts, location: member }) => {
     const address = members.find(({ server_name }) => server_name === member)?.url;
     return texts.map((text) => publishedPort(text, address ? new URL(address).hostname : location.hostname));
@@ -27,7 +29,7 @@ export function Ports({ services }: { readonly services: readonly StackService[]
   return (
     <span className="app-ports">
       {ports.map(({ label, url }, index) =>
-        url === undefined ? (
+        url === undefined || (hasCookies && new URL(url).hostname === location.hostname) ? (
           <span key={index}>{label}</span>
         ) : (
           <a key={index} href={url} target="_blank" rel="noreferrer">

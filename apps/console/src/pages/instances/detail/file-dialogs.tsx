@@ -48,6 +48,7 @@ export function UploadFile({ instance, path, existing }: At & { readonly existin
         <Notice tone="warning">
           You will lose the current content of {target.path}
           {isAtomic ? ' when the upload is complete' : ', even if the upload fails'}.
+          {isAtomic && ' The new file gets its owner and mode, but not its ACLs and extended attributes.'}
         </Notice>
       )}
     </FormDialog>

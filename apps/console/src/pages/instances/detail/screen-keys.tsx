@@ -52,7 +52,15 @@ export function PasteText({ screen, onTyped }: { readonly screen: RFB; readonly 
       .finally(() => setTyping(false));
   return (
     <div className="screen-tools" role="group" aria-label="Paste text">
-      <TextArea label="Text to type" rows={2} value={text} onChange={setText} readOnly={isTyping} autoFocus />
+      <TextArea
+        label="Text to type"
+        hint="Caps Lock must be off in the guest."
+        rows={2}
+        value={text}
+        onChange={setText}
+        readOnly={isTyping}
+        autoFocus
+      />
       <Select
         label="Keyboard layout of the guest"
         options={Object.keys(LAYOUTS)}

@@ -35,12 +35,13 @@ export function CopyInstance(props: Props): ReactNode {
   const { instance, snapshot } = props;
   const navigate = useNavigate();
   const { server_clustered: isClustered } = useSession().server.environment;
+  const may = useMay();
   const [typed, setName] = useState(`${instance.name}-copy`);
   const [hasSnapshots, setHasSnapshots] = useState(false);
   const [to, setTo] = useState(SAME_PLACE);
   const [name, project] = [typed.trim(), to.project || instance.project];
   // A copy beside its source is the fastest. Without the right to choose a member, the cluster does.
-  const target = to.member || (useMay()('server', 'can_edit') && isClustered ? instance.location : '');
+  const target = to.member || (may('server', 'can_edit') && isClustered ? instance.location : '');
   const copy = async (onProgress: Progress): Promise<void> => {
     const own = snapshot === undefined && { description: instance.description, ephemeral: instance.ephemeral };
     const source = { type: 'copy', source: sourceOf(props), project: instance.project, instance_only: !hasSnapshots };
