@@ -1,7 +1,7 @@
 /** What outlives a page, a login and an outage in the console: terminals, uploads, tasks, drafts and screens. Also logs. */
 import { once } from 'node:events';
 import { appendFileSync, chmodSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
-import { request as httpRequest } from 'node:http';
+import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Locator } from 'playwright-core';
@@ -159,6 +159,22 @@ withBrowser('work that outlives its page', () => {
     await tray().getByRole('alert').getByText('not a regular file').waitFor();
     await admin.inspect('tray-failure');
     expect(isUploading()).toBe(false);
+  });
+
+  test.each([
+    ['x-replace', '/root/.incus-upload-*'],
+    ['overwrite', '/root/overwrite'],
+  ])('a link that the guest puts in the place of an upload (%s) does not get its owner and mode', async (write, pattern) => {
+    inWeb('echo secret >/root/victim; busybox chmod 400 /root/victim');
+    const headers = { 'x-incus-write': write, 'x-incus-mode': '0666', 'x-incus-uid': '33' };
+    const path = `/1.0/instances/web/files?path=/root/${write}`;
+    const upload = httpRequest({ socketPath: join(daemon.dir, 'unix.socket'), method: 'POST', path, headers });
+    upload.write('first');
+    await until(() => inWeb(`cat ${pattern}; true`) === 'first', 20_000, 'the first bytes');
+    inWeb(`busybox ln -sf /root/victim ${pattern}`);
+    const [reply] = (await once(upload.end('last'), 'response')) as [IncomingMessage];
+    await once(reply.resume(), 'end');
+    expect(inWeb('busybox stat -c "%u %a" /root/victim; cat /root/victim')).toBe('0 400\nsecret');
   });
 
   test('the work of a hidden dialog moves to the tray, and does not navigate', async () => {

@@ -244,6 +244,15 @@ withBrowser('instances in the console', () => {
     await admin.sees(/^edited\s*$/);
   });
 
+  test('a copy goes to the chosen member', async () => {
+    await admin.go('/instances/cache');
+    await admin.choose('More actions', 'Copy');
+    await admin.select('Member', 'm1');
+    await admin.submit();
+    expect(ok('list', '^cache-copy$', '--format=csv', '--columns=L')).toBe('m1');
+    ok('delete', 'cache-copy');
+  });
+
   test('deleting names what is lost, and needs the name', async () => {
     ok('storage', 'volume', 'create', 'local', 'ledger', `--target=${ok('list', '^db2$', '--format=csv', '--columns=L')}`);
     ok('config', 'device', 'add', 'db2', 'data', 'disk', 'pool=local', 'source=ledger', 'path=/data', 'dependent=true');

@@ -149,7 +149,7 @@ export const SUITES = [
   },
   { ...variant('etcd', ETCD_TESTS, CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },
   {
-    ...variant('console', [...system('console-'), ...release('console-admin. console-resources.')], CONSOLE),
+    ...variant('console', [...system('console-'), ...release('console-')], CONSOLE),
     environment: { INCUS_TEST_SCREENSHOTS: '.build/screenshots' },
   },
   // On Debian 12 that is QEMU 7.2, here also for arm64 guests.

@@ -15,6 +15,7 @@ export interface DeviceOwner {
     /** Undefined outside a cluster. */
     readonly member: string | undefined;
     readonly expandedDevices: DevicesMap;
+    readonly migratesLive: boolean;
   };
   /** The arguments of `incus` before the device's name: `(verb) => ['profile', 'device', verb, name, projectFlag(project)]`. */
   readonly command: (verb: 'add' | 'set' | 'remove') => readonly Word[];

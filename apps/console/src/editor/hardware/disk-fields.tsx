@@ -1,5 +1,6 @@
-import type { ReactNode } from 'react';
+import { type ReactNode, useEffect, useEffectEvent } from 'react';
 import { isRootDisk } from '@incus/api/devices/devices.js';
+import { usePoolAbilities } from '../../api/drivers.js';
 import { type PoolVolume, useCustomVolumes, usePoolNames } from '../../api/volumes.js';
 import { withoutEmpty } from '../../text/commands.js';
 import { spaced } from '../../text/quantities.js';
@@ -60,6 +61,10 @@ export function VolumeFields(props: DeviceFieldsProps): ReactNode {
     const chosen = offered.find((one) => keyOf(one) === key);
     set({ pool: chosen?.pool ?? '', source: chosen?.name ?? '', ...(chosen?.content_type === 'block' && { path: '' }) });
   };
+  const isShared = usePoolAbilities(device['pool'] || rootPoolOf(owner) || (pools[0] ?? '')).data?.shared === true;
+  const mustNotBelong = isCreated && isShared && device['dependent'] === 'true';
+  const release = useEffectEvent(() => set({ dependent: '' }));
+  useEffect(() => void (mustNotBelong && release()), [mustNotBelong]);
   const needsPath = !isBlock && current?.content_type !== 'block';
   return (
     <>
@@ -107,7 +112,12 @@ export function VolumeFields(props: DeviceFieldsProps): ReactNode {
       {owner.instance && (
         <Checkbox
           label="Belongs to the instance"
-          hint="It is snapshotted, copied, moved and deleted with the instance. That rules out shared pools and live migration."
+          hint={
+            isShared
+              ? 'Not possible in a shared pool: the volume has its own snapshots, and outlives the instance.'
+              : 'It is snapshotted, copied, moved and deleted with the instance. That rules out live migration.'
+          }
+          disabled={isShared}
           value={device['dependent'] === 'true'}
           onChange={(isOn) => set({ dependent: isOn ? 'true' : '' })}
         />
@@ -120,7 +130,10 @@ export function VolumeFields(props: DeviceFieldsProps): ReactNode {
 export const newDisk = (owner: DeviceOwner): Pick<DeviceFieldsProps['draft'], 'device' | 'volume'> =>
   owner.instance === undefined
     ? { device: { type: 'disk' } }
-    : { device: { type: 'disk', pool: rootPoolOf(owner) }, volume: { action: 'create', size: isVm(owner) ? '10GiB' : '' } };
+    : {
+        device: { type: 'disk', pool: rootPoolOf(owner), ...(!owner.instance.migratesLive && { dependent: 'true' }) },
+        volume: { action: 'create', size: isVm(owner) ? '10GiB' : '' },
+      };
 
 export function CdFields(props: DeviceFieldsProps): ReactNode {
   const { owner, draft, onChange } = props;

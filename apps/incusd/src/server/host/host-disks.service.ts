@@ -21,13 +21,20 @@ const DISKS_AT_ONCE = 8;
 /** The disks of this host. It only reads them. */
 @Injectable()
 export class HostDisksService {
+  private listing: Promise<HostDisk[]> | undefined;
+
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Settings private readonly settings: Settings,
   ) {}
 
-  async list(): Promise<HostDisk[]> {
+  /** One at a time: a probe opens its disk exclusively, so a second one would find it in use. */
+  list(): Promise<HostDisk[]> {
+    return (this.listing ??= this.read().finally(() => (this.listing = undefined)));
+  }
+
+  private async read(): Promise<HostDisk[]> {
     const ownFolder = await realpath(this.settings.paths.dir);
     const [disks, paths, mounts, passed] = await Promise.all([this.disks(ownFolder), stablePaths(), readMounts(), this.passedDevices()]);
     const pools = this.store.readNow((view) => listStoragePools(view, this.thisMember.id));

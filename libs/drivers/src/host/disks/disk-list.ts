@@ -63,14 +63,14 @@ export async function stablePaths(tree = new SysTree()): Promise<Map<string, str
 /** Reads the disk itself, because what udev knows may be outdated. @returns Nothing if it is unused and has no signature. */
 export async function probeDisk(device: string): Promise<string[]> {
   try {
-    const handle = await open(device, constants.O_RDONLY | constants.O_EXCL);
-    try {
-      await handle.read(Buffer.alloc(PROBE_BYTES), 0, PROBE_BYTES, 0);
-    } finally {
-      await handle.close();
-    }
+    // Children read it, because a disk that hangs would block a thread of the daemon.
+    const start = await runOk(['od', '-An', '-v', '-tu1', `-N${PROBE_BYTES}`, device], { timeoutMs: 30_000 });
+    await (await open(device, constants.O_RDONLY | constants.O_EXCL)).close();
     const types = await runOk(['wipefs', '--no-act', '--noheadings', '--output', 'TYPE', device], { timeoutMs: 30_000 });
-    return [...new Set(types.split(/\s+/).filter(Boolean))].map((type) => `${type} signature`);
+    const signatures = [...new Set(types.split(/\s+/).filter(Boolean))].map((type) => `${type} signature`);
+    // Plain dm-crypt and VeraCrypt have no signature. What wipefs leaves is mostly zeros.
+    const isRandom = (start.match(/\b0\b/g)?.length ?? 0) < PROBE_BYTES / 32;
+    return signatures.length === 0 && isRandom ? ['unknown data, which may be encrypted'] : signatures;
   } catch (error) {
     return [(error as NodeJS.ErrnoException).code === 'EBUSY' ? 'in use by the kernel or a program' : `unreadable: ${messageOf(error)}`];
   }

@@ -9,7 +9,17 @@ test('ATA and NVMe disks have their temperature, age and wear', async () => {
   expect(await read(NVME_REPORT)).toMatchObject({ status: 'passed', temperature_celsius: 41, power_on_hours: 2222, wear_percent: 3 });
 });
 
+test('a SAS disk has its wear and its defects', async () => {
+  const report = { smart_status: { passed: true }, scsi_grown_defect_list: 7, scsi_percentage_used_endurance_indicator: 61 };
+  expect(await read(report)).toMatchObject({ wear_percent: 61, attributes: [{ name: 'grown_defect_list', raw: '7' }] });
+});
+
 test.each([
+  [
+    'unsupported',
+    'RAID controller',
+    refusal("Smartctl open device: /dev/sda failed: DELL or MegaRaid controller, please try adding '-d megaraid,N'"),
+  ],
   ['warning', 'Current_Pending_Sector 8', ataReport({ pending: 8 })],
   ['failed', 'Reallocated_Sector_Ct 3960', ataReport({ passed: false })],
   ['asleep', 'was not woken', ASLEEP_REPORT],

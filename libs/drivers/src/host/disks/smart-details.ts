@@ -7,6 +7,7 @@ import { isWorrying, READ_DISK, signsOf, type SmartReport, smartctl } from './sm
 const LIFE_LEFT = ['Wear_Leveling_Count', 'Media_Wearout_Indicator', 'SSD_Life_Left', 'Percent_Lifetime_Remain'];
 const ASLEEP = /^Device is in .* mode/;
 const UNSUPPORTED = /Unable to detect device type|Unknown USB bridge/;
+const BEHIND_RAID = /'-d (megaraid|cciss|3ware|aacraid)/;
 
 /** Asks one disk, without waking it. A failure is part of the result, so that it does not hide the other disks. */
 export async function readSmart(name: string, ask = smartctl): Promise<DiskSmart> {
@@ -28,6 +29,8 @@ function verdictOf(report: SmartReport): Verdict {
   if (report.smart_status !== undefined) return [signs === '' ? 'passed' : 'warning', signs];
   const said = (report.smartctl?.messages ?? []).map(({ string }) => string).join('. ');
   if (ASLEEP.test(said)) return ['asleep', 'The disk is in standby, and was not woken'];
+  if (BEHIND_RAID.test(said))
+    return ['unsupported', 'It is a volume of a RAID controller. The health check reads the disks that "smartctl --scan" finds behind it'];
   if (report.smart_support?.enabled === false) return ['unsupported', 'SMART is turned off. Run "smartctl --smart=on" for the disk'];
   return said === '' || UNSUPPORTED.test(said) || report.smart_support?.available === false
     ? ['unsupported', 'The disk has no SMART, or its controller does not pass it on']
@@ -49,12 +52,18 @@ function detailsOf(name: string, report: SmartReport, [status, message]: Verdict
       failing: (key === 'media_errors' || key === 'critical_warning') && raw !== 0,
     }),
   );
+  const defects = report.scsi_grown_defect_list;
+  const ofScsi =
+    defects === undefined ? [] : [{ name: 'grown_defect_list', raw: String(defects), value: null, threshold: null, failing: false }];
   return {
     ...{ name, status, message },
     // Virtual SCSI disks report 0.
     temperature_celsius: report.temperature?.current || null,
     power_on_hours: report.power_on_time?.hours ?? null,
-    wear_percent: log.percentage_used ?? (lifeLeft === undefined ? null : Math.max(0, 100 - lifeLeft)),
-    attributes: [...ofAta, ...ofNvme],
+    wear_percent:
+      log.percentage_used ??
+      report.scsi_percentage_used_endurance_indicator ??
+      (lifeLeft === undefined ? null : Math.max(0, 100 - lifeLeft)),
+    attributes: [...ofAta, ...ofNvme, ...ofScsi],
   };
 }

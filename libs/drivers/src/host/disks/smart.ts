@@ -15,6 +15,8 @@ export interface SmartReport {
   readonly power_on_time?: { readonly hours: number };
   readonly ata_smart_attributes?: { readonly table: readonly AtaAttribute[] };
   readonly nvme_smart_health_information_log?: { readonly media_errors?: number; readonly percentage_used?: number };
+  readonly scsi_grown_defect_list?: number;
+  readonly scsi_percentage_used_endurance_indicator?: number;
 }
 
 interface AtaAttribute {

@@ -32,7 +32,14 @@ export function HardwareTab({ instance, may }: TabProps): ReactNode {
   const owner: DeviceOwner = {
     url: instanceUrl(instance),
     devices,
-    instance: { name, project, type, expandedDevices, member: isClustered ? instance.location : undefined },
+    instance: {
+      name,
+      project,
+      type,
+      expandedDevices,
+      migratesLive: isClustered && isTrue(config['migration.stateful']),
+      member: isClustered ? instance.location : undefined,
+    },
     command: (verb) => ['config', 'device', verb, projectFlag(project), name],
   };
   const [canEdit, isVm] = [may('instance', 'can_edit'), type === 'virtual-machine'];
