@@ -83,5 +83,6 @@ export const MOVED = {
   'vm-cpus': 'instances/vm-cpus',
   'vm-hardware': 'instances/vm-hardware',
   'web-interface': 'start/web-interface',
+  'web-interface#what-to-expect': 'start/web-interface#when-something-is-interrupted',
   witness: 'clusters/witness',
 };
