@@ -64,6 +64,8 @@ const VM_MS = 300_000;
     await admin.go('/instances/web/devices');
     await admin.inspect('hardware-container');
     await admin.click('Edit system');
+    await admin.fill('Memory', '99999');
+    await admin.sees(/The host has only .* of memory/);
     await admin.fill('Memory', '2,048');
     expect(await admin.dialog.locator('input:invalid').count()).toBe(1);
     await admin.fill('CPUs', '1');
@@ -198,7 +200,43 @@ const VM_MS = 300_000;
     expect(ok('list', '^idle-copy$', '--format=csv', '--columns=b')).toBe('other');
   });
 
+  test('a copy gets its own dependent volumes, and the dialog names what it shares', async () => {
+    await admin.go('/instances/web');
+    await admin.choose('More actions', 'Copy');
+    await admin.sees(/same volumes and host ports as its source: port1/);
+    await admin.submit();
+    expect(volumes()).toEqual(['web-copy-disk1', 'web-disk1']);
+    ok('delete', 'web-copy');
+  });
+
+  test('a dialog does not reach a later instance of the same name', async () => {
+    ok('create', '--empty', 'db');
+    await admin.go('/instances/db');
+    await admin.choose('More actions', 'Delete');
+    await admin.fill('Type db to confirm', 'db');
+    await admin.sees('Delete instance db');
+    ok('delete', 'db');
+    ok('create', '--empty', 'db');
+    await expect(admin.submit()).rejects.toThrow('a different one has its name now');
+    ok('delete', 'db');
+  });
+
+  test('a tenant is offered only what its project allows', async () => {
+    ok('project', 'create', 'shop', '--config=restricted=true');
+    ok('create', '--empty', 'cart', '--storage=default', '--project=shop');
+    const tenant = await bed.logIn(daemon, 'user/ann', '--role', 'operator', '--on', 'project/shop');
+    await tenant.go('/instances/cart/snapshots?project=shop');
+    await tenant.sees('The project does not allow new snapshots');
+    await tenant.click('Hardware');
+    await tenant.click('Add disk');
+    await tenant.sees('Name of the volume');
+    expect(await tenant.dialog.getByLabel('Type').locator('option').allInnerTexts()).toEqual(['Disk', 'NIC', 'TPM']);
+    await tenant.close();
+    ok('delete', 'cart', '--project=shop');
+  });
+
   test('task 15: Template', async () => {
+    await admin.go('/instances/idle-copy');
     await admin.choose('More actions', 'Publish as an image');
     await admin.fill('Alias', 'golden');
     await admin.submit();

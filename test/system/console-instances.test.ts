@@ -231,6 +231,8 @@ withBrowser('instances in the console', () => {
   });
 
   test('task 29: Move an instance. A running container is moved to another member, and has a shell there', async () => {
+    ok('storage', 'volume', 'create', 'local', 'orders', '--target=m1');
+    ok('config', 'device', 'add', 'web', 'orders', 'disk', 'pool=local', 'source=orders', 'path=/orders', 'dependent=true');
     await admin.go('/instances/web');
     await admin.choose('More actions', 'Move');
     await admin.select('Member', 'm3');

@@ -10,7 +10,8 @@ const RELOADED_MAX = 50;
 /** A member that fails sends no event about its instances. */
 const POLL_MS = 30_000;
 
-export type InstanceName = Pick<InstanceSummary, 'project' | 'name'>;
+/** With `created_at` it means that instance, and no later one of the same name. */
+export type InstanceName = Pick<InstanceSummary, 'project' | 'name'> & Partial<Pick<InstanceSummary, 'created_at'>>;
 export const instanceKey = ({ project, name }: InstanceName): string => `${project}/${name}`;
 
 export const withNames = (url: string, names: readonly string[]): string =>

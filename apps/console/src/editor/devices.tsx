@@ -7,7 +7,7 @@ import { Card } from '../ui/page.js';
 import { Table } from '../ui/table.js';
 import { DeviceDetails, type ShownDevice } from './hardware/device-details.js';
 import { DeviceDialog, RemoveDevice } from './hardware/device-dialog.js';
-import { DEVICE_KINDS, type KindName, kindOf, kindsFor, type Section } from './hardware/device-kinds.js';
+import { DEVICE_KINDS, type KindName, kindOf, type Section, useKinds } from './hardware/device-kinds.js';
 import { type DeviceOwner, devicesOf, own } from './hardware/device-owner.js';
 import { useReachableVolumes } from './hardware/disk-fields.js';
 import { SELECTORS, useResources } from './hardware/host-devices.js';
@@ -33,9 +33,10 @@ export function DevicesCard({ owner, isReadOnly }: { readonly owner: DeviceOwner
     const volume = volumes.find((one) => one.pool === device['pool'] && one.name === device['source']?.split('/')[0]);
     return { name, device, volume, kind: kindOf(device, volume?.content_type === 'iso') };
   });
+  const kinds = useKinds(owner);
   const buttonsOf = (buttons: Partial<Record<KindName, string>>): ReactNode =>
     (Object.keys(buttons) as KindName[])
-      .filter((kind) => !isReadOnly && kindsFor(owner).includes(kind))
+      .filter((kind) => !isReadOnly && kinds.includes(kind))
       .map((kind) => (
         <Button key={kind} icon={Plus} isSmall onClick={() => openDialog(<DeviceDialog owner={owner} kind={kind} />)}>
           {buttons[kind]}

@@ -27,6 +27,7 @@ import { takeFromOffline } from './volume-holders.js';
 import { objectsOfServer, serverForWitness } from './witness-routing.js';
 import { holderOfBucketBackup } from '@incus/db/repositories/storage/exports.repository.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import { requireSameInstance } from './same-instance.js';
 
 /** Hop-by-hop, or answered for by the connection between members itself: the other member is told who asks, not how that was proved. */
 const NOT_PASSED_ON = new Set([
@@ -107,6 +108,7 @@ export class MemberRouter {
     const [version, collection = '', name, ...rest] = pathname.split('/').slice(1).map(decoded);
     // Logins and passkeys depend on the browser's own connection, and are the same on every member.
     if (version !== '1.0' || (collection === 'x-auth' && name !== 'self')) return undefined;
+    if (collection === 'instances' && name && isTrusted(caller)) requireSameInstance(this.store, caller.project, name, searchParams);
     if (!this.thisMember.isClustered) {
       this.refuseTarget(searchParams.get('target') ?? '', collection, name);
       return undefined;

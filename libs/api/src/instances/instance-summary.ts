@@ -40,3 +40,6 @@ export interface InstanceGlance {
   /** Bytes in use now. */
   memory: number;
 }
+
+/** In the query of any request below an instance: it is refused unless the instance of that name has this `created_at`. */
+export const CREATED_AT_PARAMETER = 'x-created-at';

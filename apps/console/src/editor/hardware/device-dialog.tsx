@@ -6,7 +6,7 @@ import { Segments, Select, TextField } from '../../ui/fields.js';
 import { Notice } from '../../ui/notice.js';
 import { ConfigForm } from '../config-form.js';
 import { type DeviceDraft, deviceOf, draftCommands, saveDraft } from './device-draft.js';
-import { DEVICE_KINDS, type KindName, kindsFor, newDraft } from './device-kinds.js';
+import { DEVICE_KINDS, type KindName, newDraft, useKinds } from './device-kinds.js';
 import { commandsOf, type DeviceOwner, devicesOf, own, saveDevices } from './device-owner.js';
 import { sourceOf } from './option-fields.js';
 
@@ -26,6 +26,7 @@ interface DeviceDialogProps {
 export function DeviceDialog({ owner, kind: firstKind, existing }: DeviceDialogProps): ReactNode {
   const [kind, setKind] = useState(firstKind);
   const [draft, setDraft] = useState<DeviceDraft>(() => existing ?? newDraft(owner, firstKind ?? 'disk'));
+  const kinds = useKinds(owner);
   const [view, setView] = useState('form');
   const onChange = (change: Partial<DeviceDraft>): void => setDraft({ ...draft, ...change });
   const changeKind = (next: KindName): void => {
@@ -54,7 +55,7 @@ export function DeviceDialog({ owner, kind: firstKind, existing }: DeviceDialogP
           <Select
             label="Type"
             value={kind ?? ''}
-            options={kindsFor(owner).map((value) => ({ value, label: DEVICE_KINDS[value].label }))}
+            options={kinds.map((value) => ({ value, label: DEVICE_KINDS[value].label }))}
             onChange={(next) => changeKind(next as KindName)}
           />
           <TextField label="Name" value={draft.name} onChange={(name) => onChange({ name })} required />

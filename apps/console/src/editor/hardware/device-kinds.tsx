@@ -2,6 +2,7 @@ import { Cpu, Disc3, EthernetPort, FolderOpen, Gpu, HardDrive, KeyRound, type Lu
 import type { ComponentType, ReactNode } from 'react';
 import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { useAllowed } from '../../api/restrictions.js';
 import type { DeviceDraft, DeviceFieldsProps } from './device-draft.js';
 import { type DeviceOwner, devicesOf, isVm } from './device-owner.js';
 import { CdFields, GENERATED_DISCS, HostPathFields, newDisk, RootDiskFields, VolumeFields } from './disk-fields.js';
@@ -20,6 +21,8 @@ export interface DeviceKind {
   readonly prefix: string;
   readonly initial: (owner: DeviceOwner) => Omit<DeviceDraft, 'name'>;
   readonly Fields: ComponentType<DeviceFieldsProps>;
+  /** The key that a restricted project needs for it. */
+  readonly restriction?: string | undefined;
   readonly isOffered?: (owner: DeviceOwner) => boolean;
 }
 
@@ -42,6 +45,7 @@ const other = (label: string, icon: LucideIcon, type: string, Fields: DeviceKind
   section: 'other',
   prefix: type.replace('unix-', ''),
   initial: plain(type),
+  restriction: type === 'tpm' ? undefined : `restricted.devices.${type}`,
 });
 
 /** The kinds that have a form, in the order of the field "Type". */
@@ -53,11 +57,20 @@ export const DEVICE_KINDS = {
   },
   disk: { label: 'Disk', icon: HardDrive, section: 'disks', prefix: 'disk', initial: newDisk, Fields: VolumeFields },
   cd: { label: 'CD drive', icon: Disc3, section: 'disks', prefix: 'cd', initial: plain('disk'), Fields: CdFields, isOffered: forVms },
-  path: { label: 'Path of the host', icon: FolderOpen, section: 'disks', prefix: 'host', initial: plain('disk'), Fields: HostPathFields },
+  path: {
+    label: 'Path of the host',
+    icon: FolderOpen,
+    section: 'disks',
+    prefix: 'host',
+    initial: plain('disk'),
+    Fields: HostPathFields,
+    restriction: 'restricted.devices.disk',
+  },
   nic: { label: 'NIC', icon: EthernetPort, section: 'network', prefix: 'eth', initial: plain('nic'), Fields: NicFields },
   proxy: {
     ...{ label: 'Published port', icon: Waypoints, section: 'network', prefix: 'port', Fields: PortFields },
     initial: (owner) => ({ device: newPort(owner) }),
+    restriction: 'restricted.devices.proxy',
   },
   usb: other('USB device', Usb, 'usb', HostDeviceFields),
   gpu: other('GPU', Gpu, 'gpu', HostDeviceFields),
@@ -69,8 +82,13 @@ export const DEVICE_KINDS = {
 
 export type KindName = keyof typeof DEVICE_KINDS;
 
-export const kindsFor = (owner: DeviceOwner): KindName[] =>
-  Object.entries<DeviceKind>(DEVICE_KINDS).flatMap(([name, { isOffered }]) => (isOffered?.(owner) === false ? [] : (name as KindName)));
+/** The kinds that the owner can have, and that its project allows. */
+export function useKinds(owner: DeviceOwner): KindName[] {
+  const isAllowed = useAllowed();
+  return Object.entries<DeviceKind>(DEVICE_KINDS)
+    .filter(([, { isOffered, restriction }]) => isOffered?.(owner) !== false && (restriction === undefined || isAllowed(restriction)))
+    .map(([name]) => name as KindName);
+}
 
 /** @param isIso Its volume is an ISO. @returns Undefined for a kind that has only keys. */
 export function kindOf(device: ConfigMap, isIso: boolean): KindName | undefined {

@@ -7,7 +7,7 @@ import { spaced } from '../../text/quantities.js';
 import { Checkbox, FileField, Segments, Select, TextField } from '../../ui/fields.js';
 import { Problem } from '../../ui/notice.js';
 import { SizeField } from '../../ui/pickers.js';
-import type { DeviceFieldsProps } from './device-draft.js';
+import { type DeviceFieldsProps, deviceOf } from './device-draft.js';
 import { type DeviceOwner, devicesOf, isVm } from './device-owner.js';
 import { OptionFields } from './option-fields.js';
 
@@ -95,7 +95,15 @@ export function VolumeFields(props: DeviceFieldsProps): ReactNode {
             hint={isBlock ? 'It can grow later, but not shrink.' : 'Empty: no limit.'}
             value={volume !== undefined && 'size' in volume ? volume.size : (current?.config['size'] ?? '')}
             onChange={(size) => onChange({ volume: { action: isCreated ? 'create' : 'resize', size } })}
-            required={isBlock && isCreated}
+            required={isBlock && volume !== undefined}
+          />
+        )}
+        {isCreated && (
+          <TextField
+            label="Name of the volume"
+            placeholder={deviceOf(owner, draft)['source']}
+            value={device['source'] ?? ''}
+            onChange={(source) => set({ source })}
           />
         )}
         {needsPath && (

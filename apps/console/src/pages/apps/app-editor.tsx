@@ -42,6 +42,11 @@ export function AppEditor({ app }: { readonly app: string }): ReactNode {
   };
   return (
     <form className="stack app-editor" onSubmit={submit}>
+      {app !== '' && !isUnknown && (
+        <Notice>
+          This is what this browser last had for the name {app}. If the app was changed or replaced elsewhere, the plan shows that.
+        </Notice>
+      )}
       {isUnknown && (
         <Notice>
           This browser does not have the Compose file of this app, and the server keeps none. Give the whole app again. The plan then shows

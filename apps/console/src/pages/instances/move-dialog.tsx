@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query';
 import { type ReactNode, useState } from 'react';
-import { isRootDisk } from '@incus/api/devices/devices.js';
+import { dependentDisks, isRootDisk } from '@incus/api/devices/devices.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { client } from '../../api/client.js';
@@ -32,9 +32,11 @@ function moveOf(instance: Instance, wanted: Destination) {
   const live = runs && instance.type === 'virtual-machine' && isTrue(instance.expanded_config?.['migration.stateful']) && to.project === '';
   // The server stops and starts an instance itself only for a move to another member.
   const restarts = runs && !live && to.member !== '' && to.project === '' && !instance.ephemeral;
-  const body = { name, migration: true, live, pool: to.pool, project: to.project };
-  const command = incus('move', name, flagsOf(to), restarts && '--stateless', projectFlag(project));
-  return [{ name, project, body, query: { target: to.member || undefined }, restarts, command }];
+  // Only such a move takes the volumes along.
+  const refresh = restarts && dependentDisks(instance.devices).length > 0;
+  const body = { name, migration: true, live, refresh, pool: to.pool, project: to.project };
+  const command = incus('move', name, flagsOf(to), restarts && '--stateless', refresh && '--refresh', projectFlag(project));
+  return [{ name, project, created_at: instance.created_at, body, query: { target: to.member || undefined }, restarts, command }];
 }
 
 interface MoveProps {
@@ -67,7 +69,7 @@ export function MoveInstances({ instances: names, onMoved }: MoveProps): ReactNo
       onProgress,
       Infinity,
     );
-    notify(`Moved ${what}`);
+    notify(`Moved ${names.length === 1 ? what : countOf(moves.length, 'instance')}`);
     onMoved?.(to);
   };
   const live = moves.filter(({ body }) => body.live).map(({ name }) => name);

@@ -1,5 +1,6 @@
 import { Moon, Pause, Play, Power, RefreshCcwDot, RotateCw, Square, type LucideIcon } from 'lucide-react';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
+import { CREATED_AT_PARAMETER } from '@incus/api/instances/instance-summary.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Server } from '@incus/api/server/server.js';
 import { isTrue } from '@incus/api/values/go-text.js';
@@ -19,8 +20,8 @@ export interface InstanceHead extends InstanceName {
 }
 
 /** @param rest Such as `/state`, already escaped. */
-export const instanceUrl = ({ project, name }: InstanceName, rest = '', query: Query = {}): string =>
-  appendQuery(`${path`/1.0/instances/${name}`}${rest}`, { ...query, project });
+export const instanceUrl = ({ project, name, created_at }: InstanceName, rest = '', query: Query = {}): string =>
+  appendQuery(`${path`/1.0/instances/${name}`}${rest}`, { ...query, project, [CREATED_AT_PARAMETER]: created_at });
 
 export const planOf = (instance: InstanceName, body: PlanRequest['body'], query: Query = {}): PlanRequest => ({
   name: instance.name,

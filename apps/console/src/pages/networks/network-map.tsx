@@ -145,7 +145,7 @@ function Centre({ network }: { readonly network: Network }): ReactNode {
           {address}
         </p>
       ))}
-      {subnets.length === 0 && <p className="hint">Gives no addresses</p>}
+      {subnets.length === 0 && Object.keys(network.config ?? {}).length > 0 && <p className="hint">Gives no addresses</p>}
       {extent && <p className="hint">{extent}</p>}
       {ports && <p className="hint">Bridged with {ports}</p>}
       {aclsOf(network).map((acl) => (

@@ -14,6 +14,7 @@ import { firmwareOf } from '../firmware.js';
 import { type Draft, memberOfIsos, nicOf, rootOf, WINDOWS_SIZES } from './draft.js';
 import { ImagePicker } from './image-picker.js';
 import { IsoPicker } from './iso-picker.js';
+import { TooLarge } from '../too-large.js';
 
 interface Part {
   readonly draft: Draft;
@@ -111,6 +112,7 @@ export function Source({ draft, onChange, pools }: Part & { readonly pools: read
           hint="virtio-win.iso. Without it, the setup of Windows finds no disk and no NIC."
           isRequired={false}
           pools={pools}
+          member={draft.iso?.location}
           value={draft.drivers}
           onChange={(drivers, driversFile) => onChange({ drivers, driversFile })}
         />
@@ -127,7 +129,8 @@ interface ResourcesProps extends Part {
 
 export function Resources({ draft, onChange, pools, profiles, inherited }: ResourcesProps): ReactNode {
   const target = memberOfIsos(draft) || draft.target;
-  const networks = useNetworks(/^[^@]/.test(target) ? target : undefined).data ?? [];
+  const chosenMember = /^[^@]/.test(target) ? target : undefined;
+  const networks = useNetworks(chosenMember).data ?? [];
   const members = useMemberOptions();
   const groups = [...new Set(useMembers().flatMap((member) => member.groups))].filter((group) => group !== 'default');
   const [root, nic] = [rootOf(inherited.devices)?.[1], nicOf(inherited.devices)?.[1]];
@@ -155,6 +158,7 @@ export function Resources({ draft, onChange, pools, profiles, inherited }: Resou
           placeholder={root?.['size'] ?? (isVm ? '10GiB' : 'No limit')}
         />
       </div>
+      {(members.length === 0 || chosenMember !== undefined) && <TooLarge cpus={draft.cpus} memory={draft.memory} member={chosenMember} />}
       <div className="field-row">
         <Select
           label="Storage pool"

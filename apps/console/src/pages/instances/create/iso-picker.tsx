@@ -9,6 +9,8 @@ interface IsoPickerProps {
   readonly hint: string;
   readonly isRequired: boolean;
   readonly pools: readonly string[];
+  /** Leaves out the ISOs on other members. */
+  readonly member?: string | undefined;
   readonly value: Iso | undefined;
   /** At most one of the two is defined. */
   readonly onChange: (iso: Iso | undefined, file?: File) => void;
@@ -16,9 +18,11 @@ interface IsoPickerProps {
 
 const labelOf = ({ name, pool, location }: Iso): string => `${name} in ${pool}${location && ` on ${location}`}`;
 
-export function IsoPicker({ label, hint, isRequired, pools, value, onChange }: IsoPickerProps): ReactNode {
+export function IsoPicker({ label, hint, isRequired, pools, member, value, onChange }: IsoPickerProps): ReactNode {
   const { volumes, error } = useCustomVolumes(pools);
-  const isos = volumes.filter(({ content_type }) => content_type === 'iso').map(({ pool, name, location }) => ({ pool, name, location }));
+  const isos = volumes
+    .filter(({ content_type, location }) => content_type === 'iso' && (!member || [member, ''].includes(location)))
+    .map(({ pool, name, location }) => ({ pool, name, location }));
   const chosen = isos.find(
     ({ pool, name, location }) => pool === value?.pool && name === value.name && (location === '' || location === value.location),
   );

@@ -21,6 +21,7 @@ import type { BackupOwner } from '../../backups/backup-owner.js';
 import { OwnerBackups } from '../../backups/owner-backups.js';
 import { instanceUrl } from '../power.js';
 import { daysFromNow, EXPIRIES, type TabProps } from './tab.js';
+import { useAllowed } from '../../../api/restrictions.js';
 
 export function BackupsTab({ instance, may }: TabProps): ReactNode {
   const { project, name, config, expanded_config: expanded = config } = instance;
@@ -46,10 +47,11 @@ function BackupFiles({ instance, may }: TabProps): ReactNode {
     download(instanceUrl(instance, path`/backups/${name}/export`), `${instance.name}-${name}.tar.gz`),
   );
   const canManage = may('instance', 'can_manage_backups');
+  const isAllowed = useAllowed()('restricted.backups');
   const actions = (
     <>
       <ManualLink page="protection/backups#exports" />
-      {canManage && (
+      {canManage && isAllowed && (
         <Button icon={Archive} isSmall onClick={() => openDialog(<CreateBackup instance={instance} />)}>
           Create backup file
         </Button>

@@ -27,6 +27,7 @@ export class GuestTerminal implements OpenTerminal {
   readonly link: string;
   readonly state: Cell<SessionState>;
   readonly connection: GuestConnection;
+  private readonly createdAt: string;
   private readonly element = document.createElement('div');
   private readonly fontFamily = colourOf('--mono');
   private readonly terminal = new Terminal({
@@ -44,7 +45,9 @@ export class GuestTerminal implements OpenTerminal {
   /** The open terminal of this kind, or a new one. */
   static of(instance: Instance, kind: TerminalKind): GuestTerminal {
     const open = terminals.get().find(({ link }) => link === linkOf(instance, kind));
-    if (open instanceof GuestTerminal) return open;
+    if (open instanceof GuestTerminal && open.createdAt === instance.created_at) return open;
+    // That of an earlier instance of this name. If it was renamed, it was stopped, so the session has ended.
+    open?.close();
     const created = new GuestTerminal(instance, kind);
     terminals.set([...terminals.get(), created]);
     return created;
@@ -62,6 +65,7 @@ export class GuestTerminal implements OpenTerminal {
     const name = instance.project === 'default' ? instance.name : `${instance.project}/${instance.name}`;
     this.title = `${kind === 'exec' ? 'Shell on' : 'Text console of'} ${name}`;
     this.link = linkOf(instance, kind);
+    this.createdAt = instance.created_at;
     const connect = connectTerminal(
       this.terminal,
       instanceUrl(instance, `/${kind}`),

@@ -21,6 +21,8 @@ import { FIRMWARE, firmwareOf } from '../firmware.js';
 import { instanceUrl } from '../power.js';
 import { inheritedOf, InstanceKeysDialog } from './instance-keys.js';
 import { limitsOf, type TabProps } from './tab.js';
+import { useAllowed } from '../../../api/restrictions.js';
+import { TooLarge } from '../too-large.js';
 
 const MIB = 2 ** 20;
 /** The default of `size.state`, which also holds the NVRAM. */
@@ -56,7 +58,7 @@ export function HardwareTab({ instance, may }: TabProps): ReactNode {
       <div className="with-aside">
         <DevicesCard owner={owner} isReadOnly={!canEdit} />
         <div className="stack">
-          <Card title="System" actions={edit('system', <SystemDialog instance={instance} />)}>
+          <Card title="System" actions={edit('system', <SystemDialog instance={instance} member={owner.instance?.member} />)}>
             <Facts
               facts={{
                 ...limitsOf(instance),
@@ -82,26 +84,30 @@ export function HardwareTab({ instance, may }: TabProps): ReactNode {
   );
 }
 
-function SystemDialog({ instance }: { readonly instance: Instance }): ReactNode {
+function SystemDialog({ instance, member }: { readonly instance: Instance; readonly member: string | undefined }): ReactNode {
   const isVm = instance.type === 'virtual-machine';
+  const mayNest = useAllowed()(`restricted.${instance.type}s.nesting`);
   const hints = {
     'limits.cpu': 'A number, or CPUs of the host such as 0-3.',
     'limits.memory': '',
     'boot.autostart': 'By default it starts if it was running.',
     ...(isVm && { 'migration.stateful': 'Rules out directories that are shared with the host.' }),
-    'security.nesting': isVm ? 'The guest can run VMs.' : 'For Docker and other containers inside it.',
+    ...(mayNest && { 'security.nesting': isVm ? 'The guest can run VMs.' : 'For Docker and other containers inside it.' }),
     'security.protection.delete': '',
   };
   return (
     <InstanceKeysDialog title={`System of ${instance.name}`} instance={instance} hints={hints}>
-      {(value, onChange) =>
-        isVm && (
-          <FirmwareField
-            value={firmwareOf({ ...inheritedOf(instance), ...value })}
-            onChange={(firmware) => onChange({ ...value, ...FIRMWARE[firmware].keys })}
-          />
-        )
-      }
+      {(value, onChange) => (
+        <>
+          {isVm && (
+            <FirmwareField
+              value={firmwareOf({ ...inheritedOf(instance), ...value })}
+              onChange={(firmware) => onChange({ ...value, ...FIRMWARE[firmware].keys })}
+            />
+          )}
+          <TooLarge cpus={value['limits.cpu']} memory={value['limits.memory']} member={member} />
+        </>
+      )}
     </InstanceKeysDialog>
   );
 }

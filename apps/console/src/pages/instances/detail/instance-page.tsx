@@ -26,6 +26,7 @@ import type { TabProps } from './tab.js';
 import { CopyInstance, MoveInstance, PublishInstance } from './transfer-dialogs.js';
 import { shownStatus } from '../health.js';
 import './instance-page.css';
+import { SERVICE_KEY } from '@incus/api/server/stack.js';
 
 const ConfigurationTab = lazyComponent(async () => (await import('./configuration-tab.js')).ConfigurationTab);
 const HardwareTab = lazyComponent(async () => (await import('./hardware-tab.js')).HardwareTab);
@@ -150,7 +151,11 @@ function MoreActions({
   const rename = (
     <RenameDialog
       name={name}
-      obstacle={instance.status !== 'Stopped' && 'Stop the instance first.'}
+      obstacle={
+        instance.config[SERVICE_KEY] !== undefined
+          ? 'It is a service of an app, which would lose it. Rename the service in the Compose file.'
+          : instance.status !== 'Stopped' && 'Stop the instance first.'
+      }
       command={(newName) => incus('rename', name, newName, projectFlag(project))}
       onRename={async (newName) => {
         await request('POST', instanceUrl(instance), { name: newName });

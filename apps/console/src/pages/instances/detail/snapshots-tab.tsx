@@ -22,12 +22,14 @@ import { expiryName, SnapshotSchedule } from '../../backups/snapshot-schedule.js
 import { instanceUrl, isRunning, planOf } from '../power.js';
 import { daysFromNow, EXPIRIES, type TabProps } from './tab.js';
 import { CopyInstance, PublishInstance } from './transfer-dialogs.js';
+import { useAllowed } from '../../../api/restrictions.js';
 
 export function SnapshotsTab({ instance, may }: TabProps): ReactNode {
   const snapshots = useApi<InstanceSnapshot[]>(instanceUrl(instance, '/snapshots', { recursion: 1 }));
   const { name: instanceName, type, project, expanded_config: config = instance.config } = instance;
   const { 'snapshots.schedule': schedule = '', 'snapshots.expiry': expiry } = config;
   const setCommand = (keys: readonly string[]): string => incus('config', 'set', instanceName, keys, projectFlag(project));
+  const isAllowed = useAllowed()('restricted.snapshots');
   const scheduling = <SnapshotSchedule targets={[{ name: instanceName, type, url: instanceUrl(instance), setCommand }]} config={config} />;
   const actions = (
     <>
@@ -38,12 +40,13 @@ export function SnapshotsTab({ instance, may }: TabProps): ReactNode {
         </Badge>
       )}
       <ManualLink page="protection/backups#snapshots" />
-      {may('instance', 'can_edit') && (
+      {!isAllowed && <span className="muted">The project does not allow new snapshots</span>}
+      {isAllowed && may('instance', 'can_edit') && (
         <Button icon={CalendarClock} isSmall onClick={() => openDialog(scheduling)}>
           Set schedule
         </Button>
       )}
-      {may('instance', 'can_manage_snapshots') && (
+      {isAllowed && may('instance', 'can_manage_snapshots') && (
         <Button icon={Camera} isSmall onClick={() => openDialog(<CreateSnapshot instance={instance} />)}>
           Take snapshot
         </Button>

@@ -1,12 +1,13 @@
 import { type ReactNode, useState } from 'react';
-import { rootDisk } from '@incus/api/devices/devices.js';
+import { dependentDisks, isDependentDisk, rootDisk } from '@incus/api/devices/devices.js';
 import type { Instance } from '@incus/api/instances/instance.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { useNavigate } from '../../../api/location.js';
 import { notify } from '../../../api/notifications.js';
 import { type Progress, request } from '../../../api/requests.js';
 import { useMay, useSession } from '../../../api/session.js';
-import { flag, incus, projectFlag } from '../../../text/commands.js';
+import { assignments, flag, incus, projectFlag, withoutEmpty } from '../../../text/commands.js';
 import { FormDialog } from '../../../ui/dialog.js';
 import { Checkbox, TextField } from '../../../ui/fields.js';
 import { Notice } from '../../../ui/notice.js';
@@ -31,6 +32,12 @@ export function MoveInstance({ instance }: Props): ReactNode {
   );
 }
 
+/** The options that differ in a copy: its pool, and the names of its own volumes. */
+function changesOf({ devices, expanded_devices: expanded = devices }: Instance, name: string, pool: string): DevicesMap {
+  const own = dependentDisks(devices).map(([device]) => [device, withoutEmpty({ source: `${name}-${device}`, pool })] as const);
+  return { ...Object.fromEntries(own), ...(pool !== '' && { [rootDisk(expanded).name]: { pool } }) };
+}
+
 export function CopyInstance(props: Props): ReactNode {
   const { instance, snapshot } = props;
   const navigate = useNavigate();
@@ -42,13 +49,21 @@ export function CopyInstance(props: Props): ReactNode {
   const [name, project] = [typed.trim(), to.project || instance.project];
   // A copy beside its source is the fastest. Without the right to choose a member, the cluster does.
   const target = to.member || (may('server', 'can_edit') && isClustered ? instance.location : '');
+  const changes = changesOf(snapshot === undefined ? instance : { ...instance, devices: {} }, name, to.pool);
+  const devices = Object.fromEntries(
+    Object.entries(changes).map(([device, options]) => [device, { ...instance.expanded_devices?.[device], ...options }]),
+  );
+  const overrides = Object.entries(changes).flatMap(([device, options]) =>
+    assignments(options).flatMap((option) => ['--device', `${device},${option}`]),
+  );
+  const shared = Object.entries(instance.devices).filter(
+    ([, device]) => device['type'] === 'proxy' || (device['pool'] && device['source'] && !isDependentDisk(device)),
+  );
   const copy = async (onProgress: Progress): Promise<void> => {
     const own = snapshot === undefined && { description: instance.description, ephemeral: instance.ephemeral };
     const source = { type: 'copy', source: sourceOf(props), project: instance.project, instance_only: !hasSnapshots };
-    const { name: rootName, config: root } = rootDisk(instance.expanded_devices ?? {});
-    const devices = to.pool !== '' && { devices: { [rootName]: { ...root, pool: to.pool } } };
     const url = appendQuery('/1.0/instances', { project, target: target || undefined });
-    await request('POST', url, { name, type: instance.type, source, ...own, ...devices }, { onProgress });
+    await request('POST', url, { name, type: instance.type, source, ...own, devices }, { onProgress });
     navigate(instancePage({ project, name }));
   };
   const isInstanceOnly = snapshot === undefined && !hasSnapshots;
@@ -61,13 +76,20 @@ export function CopyInstance(props: Props): ReactNode {
         sourceOf(props),
         name,
         isInstanceOnly && '--instance-only',
-        flagsOf({ ...to, member: target }),
+        flagsOf({ ...to, member: target, pool: '' }),
+        overrides,
         projectFlag(instance.project),
       )}
       onSubmit={copy}
     >
       <TextField label="Name of the copy" value={typed} onChange={setName} required autoFocus />
       <DestinationFields from={placeOf(instance)} value={to} onChange={setTo} />
+      {shared.length > 0 && (
+        <Notice tone="warning">
+          The copy uses the same volumes and host ports as its source: {shared.map(([device]) => device).join(', ')}. Change those under
+          Hardware before you start it.
+        </Notice>
+      )}
       {snapshot === undefined && <Checkbox label="Include the snapshots" value={hasSnapshots} onChange={setHasSnapshots} />}
     </FormDialog>
   );
