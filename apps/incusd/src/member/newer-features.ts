@@ -58,6 +58,11 @@ const newerDisks: Uses = ({ devices }) =>
 const automaticShift: Uses = ({ devices }) =>
   Object.entries(devices).flatMap(([name, disk]) => (disk['shift'] === 'auto' ? [`shift of disk ${quote(name)} to auto`] : []));
 
+const emulatedBuses: Uses = ({ devices }) =>
+  Object.entries(devices).flatMap(([name, { 'io.bus': bus }]) =>
+    bus === 'sata' || bus === 'e1000e' ? [`io.bus of device ${quote(name)} to ${bus}`] : [],
+  );
+
 const cephfsDisks: Uses = ({ devices }) =>
   Object.entries(devices).flatMap(([name, disk]) => (isCephfsDisk(disk) ? [`a CephFS source for disk ${quote(name)}`] : []));
 
@@ -205,6 +210,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [newerDisks, 22],
   [cephfsDisks, 23],
   [automaticShift, 24],
+  [emulatedBuses, 24],
   [deviceOption('disk', 'source.create'), 24],
   ...[...Object.keys(OCI_PROCESS_RULES), RESTART_POLICY_KEY, EXIT_STATUS_KEY].map((name) => [key(name), 24] as const),
   [deviceOption('disk', 'dependent'), 22],

@@ -6,7 +6,7 @@ export const DISK_TEXTS: KeyTexts = {
   wwn: ['World Wide Name of a disk on `virtio-scsi`, such as `0x5000c500a1b2c3d4`.'],
   'boot.priority': ['Disks and NICs with higher numbers boot first.', '`1` for the root disk, else `0`'],
   'io.bus': [
-    'How a disk is connected: `virtio-scsi`, `virtio-blk`, `nvme` or `usb`. A shared directory: `virtiofs` or `9p`.',
+    'How a disk is connected: `virtio-scsi`, `virtio-blk`, `nvme`, `usb` or `sata`. A shared directory: `virtiofs` or `9p`.',
     '`virtio-scsi`, `virtiofs`',
   ],
   'io.cache': [
@@ -54,7 +54,7 @@ export const NIC_TEXTS: KeyTexts = {
   gvrp: ['Registers the VLAN with the switch.', '`false`'],
   host_name: ['Host-side interface name.', 'chosen by the server'],
   hwaddr: ['MAC address.', 'chosen by the server'],
-  'io.bus': ['Bus of the NIC: `virtio` or `usb`.', '`virtio`'],
+  'io.bus': ['Bus of the NIC: `virtio` or `usb`, or `e1000e` for an emulated Intel card.', '`virtio`'],
   'ipv4.address': [
     'Static IPv4 address that DHCP assigns; `none` blocks IPv4 if addresses are filtered. With a prefix length, it is set inside an application container.',
   ],

@@ -27,6 +27,7 @@ function diskError({ name, device, diskPaths }: Subject, context: DeviceContext)
   if (context.instanceType === 'container' && device['io.bus']) return 'IO bus configuration cannot be applied to containers';
   if (context.instanceType === 'container' && device['io.cache']) return 'IO cache configuration cannot be applied to containers';
   if (context.instanceType === 'container' && device['io.threads']) return 'IO threads configuration cannot be applied to containers';
+  if (device['io.bus'] === 'sata' && isTrue(device.readonly)) return 'A SATA disk cannot be read-only. Use a different io.bus';
   if (device.required && device.optional) return 'Cannot use both "required" and deprecated "optional" properties at the same time';
   if (source === '' && !isRoot) return 'Disk entry is missing the required "source" or "path" property';
   // The start refuses one that passes here.

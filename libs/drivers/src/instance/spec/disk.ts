@@ -34,7 +34,7 @@ export interface DiskSpec {
   /** The guest sees a disk or a CD-ROM. */
   readonly kind: 'disk' | 'cdrom';
   readonly readonly: boolean;
-  readonly bus: 'virtio-scsi' | 'virtio-blk' | 'nvme' | 'usb';
+  readonly bus: 'virtio-scsi' | 'virtio-blk' | 'nvme' | 'usb' | 'sata';
   readonly cache: 'none' | 'writeback' | 'unsafe';
   /** On `virtio-blk`: it has an I/O thread of its own, with at most so many workers. */
   readonly threads?: number;

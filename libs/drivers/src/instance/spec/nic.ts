@@ -108,7 +108,7 @@ export interface VmNicSpec extends NicSpec {
   /** Among the disks and NICs of a VM, the highest priority boots first. Default: 0. */
   readonly bootPriority?: number;
   /** Default: virtio. */
-  readonly bus?: 'usb';
+  readonly bus?: 'usb' | 'e1000e';
 }
 
 /** The VLANs of a bridge port. */

@@ -109,7 +109,7 @@ function threadsOf(device: DeviceEntry[1]): { readonly threads?: number } {
 
 const SHARE_BUSES = ['auto', '9p', 'virtiofs'] as const;
 const SHARE_CACHES = ['none', 'metadata', 'unsafe'] as const;
-const DISK_BUSES: readonly DiskSpec['bus'][] = ['virtio-scsi', 'virtio-blk', 'nvme', 'usb'];
+const DISK_BUSES: readonly DiskSpec['bus'][] = ['virtio-scsi', 'virtio-blk', 'nvme', 'usb', 'sata'];
 const DISK_CACHES: readonly DiskSpec['cache'][] = ['none', 'writeback', 'unsafe'];
 
 function shareOf(

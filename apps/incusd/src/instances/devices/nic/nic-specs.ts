@@ -150,7 +150,7 @@ export class NicSpecs {
 /** Adds the options that only the NICs of a VM have. */
 export const forVm = (nic: NicSpec, device: Device = {}): VmNicSpec => ({
   ...nic,
-  ...(device['io.bus'] === 'usb' ? { bus: 'usb' } : {}),
+  ...(device['io.bus'] === 'usb' || device['io.bus'] === 'e1000e' ? { bus: device['io.bus'] } : {}),
   bootPriority: Number(device['boot.priority'] || '0'),
 });
 

@@ -12,6 +12,7 @@ import { deviceId, diskIdentity } from '../options/qemu-names.js';
 import { nicDevice, nicNetdev } from '../devices/qemu-nics.js';
 import { device, json, type Words } from '../options/qemu-options.js';
 import type { QemuPlan } from './qemu-plan.js';
+import { SataPorts } from '../devices/sata-ports.js';
 import { shareWords } from '../devices/qemu-shares.js';
 
 /** A device of the configuration that takes its port when it is rendered. */
@@ -23,6 +24,7 @@ interface Pending {
 interface Context {
   readonly plan: QemuPlan;
   readonly ports: PciePorts;
+  readonly sata: SataPorts;
   readonly bootIndexes: ReadonlyMap<string, number>;
 }
 
@@ -34,7 +36,12 @@ const byName = (devices: readonly Pending[]): Pending[] => devices.toSorted((a, 
  * disk, other disks by name, shared directories by path, then PCI devices and GPUs by name.
  */
 export function configuredDevices(plan: QemuPlan, ports: PciePorts): Words {
-  const context = { plan, ports, bootIndexes: bootOrder(plan.spec) };
+  const sata = new SataPorts(plan.spec.disks, plan.spec.architecture, plan.layout);
+  return [...sata.controllers.flatMap((one) => device(one)), ...inOrder({ plan, ports, sata, bootIndexes: bootOrder(plan.spec) })];
+}
+
+function inOrder(context: Context): Words {
+  const { plan, ports } = context;
   const kinds = new Map(pciSpecs(plan.spec).map((spec) => [spec.device, spec.kind]));
   const [nics, passed, disks] = [nicsOf(context), passedOf(context), disksOf(context)];
   const shares = (list: QemuPlan['shares']): Pending[] =>
@@ -89,7 +96,7 @@ function passedOf({ plan, ports, bootIndexes }: Context): Pending[] {
   });
 }
 
-const disksOf = ({ plan, ports, bootIndexes }: Context): Pending[] =>
+const disksOf = ({ plan, ports, sata, bootIndexes }: Context): Pending[] =>
   plan.disks.map((disk) => {
     const { spec } = disk;
     const thread = ioThread(spec);
@@ -100,6 +107,7 @@ const disksOf = ({ plan, ports, bootIndexes }: Context): Pending[] =>
         ...diskDevice(spec, bootIndexes.get(spec.device), portFor(ports, spec)),
         ...diskIdentity(spec, plan.hardware),
         ...scsiIdOf(spec, plan),
+        ...sata.placeOf(spec),
       }),
     ];
     return { name: spec.device, render };

@@ -32,7 +32,7 @@ export const isReadonly = ({ readonly, kind }: DiskSpec): boolean => readonly ||
 /** Whether the disk has a PCI Express port of its own. */
 export const needsPort = ({ bus }: DiskSpec): boolean => bus === 'virtio-blk' || bus === 'nvme';
 
-/** The disk's device in the guest. @param address For disks that {@link needsPort}. */
+/** The disk's device in the guest. @param address For disks that {@link needsPort}. A SATA disk gets its port from `SataPorts`. */
 export function diskDevice(disk: DiskSpec, bootIndex: number | undefined, address: PcieAddress | undefined): QemuObject {
   const { device, bus, kind, threads, wwn } = disk;
   const id = deviceId(device);
@@ -51,6 +51,8 @@ export function diskDevice(disk: DiskSpec, bootIndex: number | undefined, addres
       return { driver: 'nvme', ...common, serial, ...address };
     case 'usb':
       return { driver: 'usb-storage', ...common, serial, bus: 'qemu_usb.0', removable: kind === 'cdrom' };
+    case 'sata':
+      return { driver: kind === 'cdrom' ? 'ide-cd' : 'ide-hd', ...common, serial };
     case 'virtio-scsi': {
       const driver = kind === 'cdrom' ? 'scsi-cd' : 'scsi-hd';
       return {

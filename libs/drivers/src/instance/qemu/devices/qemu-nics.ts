@@ -19,7 +19,7 @@ export interface ReadyNic {
 const QUEUES_MAX = 64;
 
 /** One for each CPU, and at least two, as on stock: a CPU that is added later finds a queue. */
-export const queuesFor = ({ bus }: VmNicSpec, cpus: number): number => (bus === 'usb' ? 1 : Math.min(Math.max(cpus, 2), QUEUES_MAX));
+export const queuesFor = ({ bus }: VmNicSpec, cpus: number): number => (bus === undefined ? Math.min(Math.max(cpus, 2), QUEUES_MAX) : 1);
 
 /** One interrupt for each queue, one for the configuration and one for the control queue. */
 const vectorsFor = (queues: number): number => 2 * queues + 2;
@@ -48,6 +48,7 @@ export function nicDevice(
     ...(bootIndex === undefined ? {} : { bootindex: bootIndex }),
   };
   if (spec.bus === 'usb') return { driver: 'usb-net', ...common, bus: 'qemu_usb.0' };
+  if (spec.bus === 'e1000e') return { driver: 'e1000e', ...common, ...address };
   return {
     ...{ driver: 'virtio-net-pci', ...common, ...address },
     ...(spec.mtu === undefined ? {} : { host_mtu: spec.mtu }),

@@ -11,6 +11,7 @@ import type { VmSpec } from '../../spec/instance-spec.js';
 import type { VmNicSpec } from '../../spec/nic.js';
 import type { UsbSpec } from '../../spec/host-device.js';
 import type { AgentDevices, QemuObject } from '../guest-agents.js';
+import { refuseSataHotplug } from '../devices/sata-ports.js';
 import { diskDevice, diskNode, ioThread, ioThreadId, isLimited, isReadonly, needsPort } from '../devices/qemu-disks.js';
 import type { ReadyDisk } from '../devices/ready-disk.js';
 import { closeFiles, nodeOfDevice } from '../block/disk-switch.js';
@@ -320,6 +321,7 @@ export async function changeDisks(
   undo: Undo,
 ): Promise<void> {
   refuseWrappedDisks(added);
+  refuseSataHotplug([...removed, ...added]);
   for (const disk of removed) {
     undo.add(`attach ${disk.device} again`, async () => {
       // The guest has not released it.

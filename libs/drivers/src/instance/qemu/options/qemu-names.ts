@@ -43,7 +43,7 @@ export const netdevId = (device: string): string => `${BLOCK_PREFIX}${shortId(de
 
 /** @param bus Some take shorter serials than others. */
 export const serialOf = (device: string, bus: string): string =>
-  `${BLOCK_PREFIX}${shortened(device, bus === 'nvme' || bus === 'virtio-blk' ? 14 : 30)}`;
+  `${BLOCK_PREFIX}${shortened(device, bus === 'nvme' || bus === 'virtio-blk' || bus === 'sata' ? 14 : 30)}`;
 
 const LXD_PREFIX = 'lxd_';
 const SERIAL_MAX = 36;
