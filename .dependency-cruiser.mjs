@@ -35,7 +35,7 @@ const orders = {
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
   'apps/incusd/src/identity': 'groups oidc openfga tokens browser',
   'apps/incusd/src/instances': `core oci id-maps devices admission spec placement guest health-checks listing ports lifecycle update
-    create logs rebuild exports snapshots in-place migration startup recover access console exec files metadata nbd disk-views nvram
+    create logs rebuild exports imports snapshots in-place migration startup recover access console exec files metadata nbd disk-views nvram
     debug publish`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations mesh listeners reconcile ovn address-sets acls forwards load-balancers peers
@@ -51,7 +51,7 @@ const orders = {
   'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
   'libs/drivers/src': 'host disk documents acme restic sftp ovsdb network image storage instance',
   'libs/drivers/src/host': 'files programs usage network resources sockets disks kernel checks devices',
-  'libs/drivers/src/image': 'archive disks template packing foreign oci backup',
+  'libs/drivers/src/image': 'archive disks template packing parsers foreign guests oci backup',
   'libs/drivers/src/instance': 'spec capabilities uefi lease nics proxies lxc qemu fake',
   'libs/drivers/src/instance/qemu':
     'monitor options firmware host hardware agent devices block command-line nbd process hotplug migration lifecycle',

@@ -59,6 +59,7 @@ export const TEST_PACKAGES = [
   'openssh-client',
   'bzip2',
   'lz4',
+  'lzop',
   'prometheus',
   's3cmd',
   // For the web console. Ubuntu has Chromium only as a snap: there its tests run if a browser is installed.

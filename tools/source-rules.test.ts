@@ -121,7 +121,7 @@ test('only the listed constructors take more than six arguments, and the list ha
 });
 
 /** They handle data from outside. */
-const CONFINED = /^(skopeo|umoci|restic|lego|tar|tar2sqfs|sqfs2tar|unsquashfs|qemu-img|p?bzip2|i?gzip|pigz|xz|lzma|zstd|lz4)$/;
+const CONFINED = /^(skopeo|umoci|restic|lego|tar|tar2sqfs|sqfs2tar|unsquashfs|qemu-img|p?bzip2|i?gzip|pigz|xz|lzma|zstd|lz4|lzop)$/;
 /** The first gives its commands to `startReader`, which always confines. The second only looks for programs. */
 const WITHOUT_CALLS = /\/(archive-stream|container-probes)\.ts$/;
 

@@ -51,7 +51,7 @@ export const COMMANDS: readonly LazyCommand[] = [
   { name: 'export', short: 'Export instance backups', load: async () => (await import('./instance/backup.js')).exportInstance },
   { name: 'file', short: 'Manage files in instances', load: async () => (await import('./file/file.js')).file },
   { name: 'image', short: 'Manage images', load: async () => (await import('./image/image.js')).image },
-  { name: 'import', short: 'Import instance backups', load: async () => (await import('./instance/backup.js')).importInstance },
+  { name: 'import', short: 'Import instance backups', load: async () => (await import('./instance/import.js')).importInstance },
   { name: 'info', short: 'Show instance or server information', load: async () => (await import('./info.js')).info },
   {
     name: 'launch',

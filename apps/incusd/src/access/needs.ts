@@ -70,6 +70,7 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-backup-repositories':
       return path[2] === 'backups' || path[2] === 'drills' || (reads && path.length <= 2) ? undefined : EVERYTHING;
     case 'x-plans':
+      if (name === 'import') return create('can_create_instances', undefined);
       // The plan judges each of its objects.
       return name === 'apply' ? undefined : EVERYTHING;
     case 'x-apply':

@@ -1,22 +1,21 @@
 import { Controller, Inject, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
-import { Readable } from 'node:stream';
 import { decode } from '@incus/api/values/decode.js';
 import { InstancesPostSchema } from '@incus/api/instances/instance.schema.js';
 import type { Caller } from '../access/caller.js';
 import { readJson } from '../http/body.js';
 import { accepted, acceptedElsewhere, type Reply } from '../http/reply.js';
 import { CallerOf, HttpRequest, QueryOf } from '../http/request.js';
-import { InstanceImportService } from './exports/instance-import.service.js';
-import { parseOverrides } from './exports/import-overrides.js';
+import { GuestImportService } from './imports/guest-import.service.js';
+import { bodyOf, importOptionsOf } from './imports/import-request.js';
 import { InstanceCopyService } from './migration/copy/instance-copy.service.js';
 import { InstanceCreateService } from './create/instance-create.service.js';
 import { InstancePlacement } from './placement/instance-placement.service.js';
 import { MemberCopies } from './migration/copy/member-copies.service.js';
 import { MigrationSinkService } from './migration/server/migration-sink.service.js';
 
-/** Every way to get a new instance: from an image, a copy, a migration or a backup. */
+/** Every way to get a new instance: from an image, a copy, a migration, a backup or a different hypervisor. */
 @Controller('1.0/instances')
 export class InstanceCreateController {
   constructor(
@@ -25,7 +24,7 @@ export class InstanceCreateController {
     @Inject(InstanceCopyService) private readonly copying: InstanceCopyService,
     @Inject(MemberCopies) private readonly memberCopies: MemberCopies,
     @Inject(MigrationSinkService) private readonly sinks: MigrationSinkService,
-    @Inject(InstanceImportService) private readonly imports: InstanceImportService,
+    @Inject(GuestImportService) private readonly imports: GuestImportService,
   ) {}
 
   /** Also takes backups, which are streams: so the body is read here. */
@@ -33,11 +32,8 @@ export class InstanceCreateController {
   @RouteConfig({ body: 'stream' })
   async create(@CallerOf caller: Caller, @HttpRequest request: FastifyRequest, @QueryOf query: URLSearchParams): Promise<Reply> {
     const target = query.get('target') ?? '';
-    if (request.headers['content-type'] === 'application/octet-stream') {
-      const overrides = parseOverrides(headerText(request, 'x-incus-config'), headerText(request, 'x-incus-devices'));
-      const options = { name: headerText(request, 'x-incus-name'), pool: headerText(request, 'x-incus-pool'), overrides };
-      return accepted(await this.imports.receive(caller, (request.body as Readable | undefined) ?? Readable.from([]), options));
-    }
+    if (request.headers['content-type'] === 'application/octet-stream')
+      return accepted(await this.imports.receive(caller, bodyOf(request), importOptionsOf(request)));
     const asked = decode(InstancesPostSchema, await readJson(request));
     const { node, post } = await this.placement.choose(caller, asked, target);
     if (node !== undefined) return acceptedElsewhere(await this.placement.forward(caller, node, post));
@@ -47,6 +43,3 @@ export class InstanceCreateController {
     return accepted(await this.creation.create(caller, post));
   }
 }
-
-/** Empty when the header is not there. */
-const headerText = (request: FastifyRequest, name: string): string => String(request.headers[name] ?? '');

@@ -22,6 +22,10 @@ import { OperationsModule } from '../operations/operations.module.js';
 import { ProfileUsers } from './core/profile-users.port.js';
 import { StorageModule } from '../storage/storage.module.js';
 import { InstanceAclsReconciler } from './update/instance-acls.reconciler.js';
+import { GuestImportService } from './imports/guest-import.service.js';
+import { GuestPlanner } from './imports/guest-planner.js';
+import { GuestWriter } from './imports/guest-writer.js';
+import { ImportPlanController } from './imports/import-plan.controller.js';
 import { InstanceImportService } from './exports/instance-import.service.js';
 import { ImportPlanner } from './exports/import-planner.js';
 import { DescriptionKeeper } from './exports/description-keeper.js';
@@ -201,6 +205,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     InstanceUpdateController,
     InstancePlanController,
     PowerPlanController,
+    ImportPlanController,
     InstanceAccessController,
     InstanceStateController,
     ExecController,
@@ -220,6 +225,9 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     InstanceAclsReconciler,
     InstanceImportService,
     ImportPlanner,
+    GuestImportService,
+    GuestPlanner,
+    GuestWriter,
     DescriptionKeeper,
     DescriptionWriter,
     PoolScan,

@@ -93,4 +93,6 @@ export const OWN: readonly string[] = [
   'x_drivers',
   // `/1.0/x-health/meshes` and `/1.0/x-floating-addresses`.
   'x_mesh_state',
+  // `POST /1.0/instances` takes guests of Proxmox, VMware and VirtualBox; `/1.0/x-plans/import`; `io.bus` of `sata` and `e1000e`.
+  'x_guest_import',
 ];

@@ -1,9 +1,9 @@
 import { closeSync, existsSync, openSync, readSync, renameSync } from 'node:fs';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
-import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
+import { boolFlag, textFlag } from '../../cli/flags.js';
 import { quoted } from '../../output/go-text.js';
-import { exportBackup, importBackup, overwriteFlag, requireFreeTarget, requireReadable } from '../transfer/backup-file.js';
+import { exportBackup, overwriteFlag, requireFreeTarget } from '../transfer/backup-file.js';
 
 export const exportInstance = command({
   name: 'export',
@@ -70,36 +70,4 @@ function archiveExtension(file: string): string {
   const found = MAGIC.find(([, offset, bytes]) => head.toString('latin1', offset, offset + bytes.length) === bytes);
   if (found === undefined) throw new Error('Unsupported compression');
   return found[0];
-}
-
-export const importInstance = command({
-  name: 'import',
-  usage: '[<remote>:] <backup file> [<instance name>]',
-  short: 'Import instance backups',
-  long: 'Import backups of instances including their snapshots.',
-  example:
-    'incus import backup0.tar.gz\n    Create a new instance using backup0.tar.gz as the source.\n\nincus import backup0.tar.gz u2 -c limits.cpu=2 -d eth0,network=test\n    Create u2 with different settings.',
-  arity: [1, 3],
-  flags: {
-    storage: textFlag('Storage pool name', { short: 's' }),
-    config: listFlag('Config key/value to apply to the new instance', 'c'),
-    device: listFlag('New key/value to apply to a specific device', 'd'),
-  },
-  async run({ cli, args, flags }) {
-    const hasRemote = args.length > 1 && args[0]!.endsWith(':');
-    const [file = '', name = ''] = hasRemote ? args.slice(1) : args;
-    const { client } = await cli.resource(hasRemote ? args[0]! : '');
-    requireReadable(file);
-    const overrides = { 'X-Incus-config': overrideHeader(flags.config), 'X-Incus-devices': overrideHeader(flags.device) };
-    if (flags.config ?? flags.device) await client.requireExtension('backup_override_config');
-    const headers = { 'X-Incus-pool': flags.storage, 'X-Incus-name': name, ...overrides };
-    await importBackup({ client, url: '/1.0/instances', file, headers, quiet: cli.quiet, importing: 'Importing instance' });
-  },
-});
-
-/** Spaces separate the entries of the header, and nothing escapes one. Node sends each character as one byte. */
-function overrideHeader(entries: readonly string[] = []): string {
-  const bad = entries.find((entry) => /[ \p{Cc}]/u.test(entry));
-  if (bad !== undefined) throw new Error(`Cannot import with ${quoted(bad)}, which has white space. Set it after the import`);
-  return Buffer.from(entries.join(' ')).toString('latin1');
 }

@@ -57,10 +57,25 @@ export function requireFreeTarget(file: string, mayOverwrite: boolean): void {
   if (!mayOverwrite && !isStandardOutput(file) && existsSync(file)) throw new Error(`Target path ${quoted(file)} already exists`);
 }
 
+export interface Upload {
+  readonly chunks: AsyncIterable<Buffer>;
+  /** Undefined for a pipe. */
+  readonly size: number | undefined;
+}
+
+/** A file, a pipe or standard input. */
+export function uploadOf(file: string): Upload {
+  const stats = isStandardInput(file) ? undefined : statSync(file);
+  async function* chunks(): AsyncGenerator<Buffer> {
+    yield* (stats === undefined ? process.stdin : createReadStream(file, { highWaterMark: 1024 * 1024 })) as AsyncIterable<Buffer>;
+  }
+  return { chunks: chunks(), size: stats?.isFile() ? stats.size : undefined };
+}
+
 export interface BackupImport {
   readonly client: IncusClient;
   readonly url: string;
-  readonly file: string;
+  readonly file: string | Upload;
   /** Those with an empty value are left out. */
   readonly headers: Readonly<Record<string, string>>;
   readonly quiet: boolean;
@@ -69,15 +84,14 @@ export interface BackupImport {
 }
 
 /** Uploads a file, a pipe or standard input, and waits until the server has imported it. */
-export async function importBackup({ client, url, file, quiet, importing, ...wanted }: BackupImport): Promise<void> {
-  const stats = isStandardInput(file) ? undefined : statSync(file);
-  const size = stats?.isFile() ? stats.size : undefined;
+export async function importBackup({ client, url, file, quiet, importing, ...wanted }: BackupImport): Promise<Operation> {
+  const { chunks: content, size } = typeof file === 'string' ? uploadOf(file) : file;
   const progress = new Progress(quiet, (state) => `${importing}: ${state}`);
   const onBytes = transferProgress(progress);
   async function* chunks(): AsyncGenerator<Buffer> {
-    for await (const chunk of stats === undefined ? process.stdin : createReadStream(file)) {
-      onBytes((chunk as Buffer).length, size);
-      yield chunk as Buffer;
+    for await (const chunk of content) {
+      onBytes(chunk.length, size);
+      yield chunk;
     }
   }
   const all = { ...wanted.headers, 'content-length': String(size ?? '') };
@@ -85,7 +99,7 @@ export async function importBackup({ client, url, file, quiet, importing, ...wan
   const events = await eventsFor(client, progress);
   try {
     const { envelope } = await client.post<Operation>(url, Readable.from(chunks(), { objectMode: false }), { headers });
-    await waitFor(new RunningOperation(client, envelope.metadata, events), progress);
+    return await waitFor(new RunningOperation(client, envelope.metadata, events), progress);
   } finally {
     events?.close();
     progress.done();

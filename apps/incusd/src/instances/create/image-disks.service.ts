@@ -15,13 +15,15 @@ import { StorageVolumesService } from '../../storage/custom-volumes/storage-volu
 import { VolumeImportService } from '../../storage/volume-exports/volume-import.service.js';
 import { StoreOf } from '../../store.port.js';
 
-/** The boot disk is the first. */
-const deviceName = (index: number): string => `image-disk${index + 2}`;
+/** A guest gets its disks in the order of their names, so all numbers have the same width. */
+const deviceName = (number: number, last = 0): string => `image-disk${String(number).padStart(String(last).length, '0')}`;
 
-/** The additional disks of an image that the VM has no device for. A device of that name replaces the disk. */
+/** The additional disks of an image that the VM has no device for. A device of that name, also without the zero, replaces the disk. */
 async function unclaimedDisks(files: ImageFiles, devices: DevicesMap) {
   const disks = await furtherDisksOf(files);
-  return disks.map((disk, index) => ({ disk, number: index + 2, device: deviceName(index) })).filter(({ device }) => !(device in devices));
+  // The boot disk is the first.
+  const all = disks.map((disk, index) => ({ disk, number: index + 2, device: deviceName(index + 2, disks.length + 1) }));
+  return all.filter(({ device, number }) => !(device in devices) && !(deviceName(number) in devices));
 }
 
 /** A rebuild replaces the root disk only. @throws Fault `invalid` if the VM would lack a disk of the image */

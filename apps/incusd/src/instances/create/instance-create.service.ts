@@ -110,7 +110,7 @@ export class InstanceCreateService {
 }
 
 /** `initial.*` keys of the root disk become the new volume's configuration. */
-const initialConfig = (root: Readonly<Record<string, string>>): Record<string, string> =>
+export const initialConfig = (root: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(
     Object.entries(root)
       .filter(([key]) => key.startsWith('initial.'))

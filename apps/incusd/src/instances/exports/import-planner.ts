@@ -58,11 +58,6 @@ export class ImportPlanner {
     @Inject(DependentArchives) private readonly archives: DependentArchives,
   ) {}
 
-  /** Called before the upload is read. @throws Fault `not-found` */
-  requireProject(project: string): void {
-    this.store.readNow((view) => getProject(view, project));
-  }
-
   /** @param file The uploaded archive. @throws Fault */
   async plan(caller: Caller, file: string, options: ImportOptions): Promise<ImportPlan> {
     const backup = withoutAbsentDependents(await readBackupIndex(file, caller.signal));

@@ -1,6 +1,5 @@
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
@@ -8,10 +7,9 @@ import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import type { Caller } from '../../access/caller.js';
-import type { Operation } from '../../operations/operation.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { Uploads } from '../../storage/exports/uploads.js';
+import type { UploadWork } from '../../storage/exports/uploads.js';
 import { type ArrivedExport, type RestoredVolume, unpackVolume } from '../../storage/exports/volume-archive.js';
 import { PendingNames } from '../core/pending-names.js';
 import { NewInstanceWriter } from '../create/new-instance-writer.js';
@@ -29,36 +27,32 @@ export class InstanceImportService {
     @Inject(ImportPlanner) private readonly planner: ImportPlanner,
     @Inject(PendingNames) private readonly names: PendingNames,
     @Inject(NewInstanceWriter) private readonly writer: NewInstanceWriter,
-    @Inject(Uploads) private readonly uploads: Uploads,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
   ) {}
 
-  /** Receives and validates the whole upload; the operation unpacks it. An interrupted upload leaves nothing behind. */
-  async receive(caller: Caller, body: Readable, options: ImportOptions): Promise<Operation> {
-    this.planner.requireProject(caller.project);
-    return this.uploads.receive(caller, body, async (file) => {
-      const plan = await this.planner.plan(caller, file, options);
-      const { project, name } = plan.instance;
-      return {
-        description: 'Restoring backup',
-        project: project.name,
-        resources: resourcesOf({ project: project.name, name }),
-        failure: 'Create instance from backup',
-        run: (signal) =>
-          this.carryOut(
-            caller,
-            plan,
-            (to) => unpackVolume(arrivedOf(plan, file), to, signal),
-            signal,
-            this.planner.dependentsIn(file, plan, signal),
-          ),
-        over: this.names.reserve(project.name, name),
-      };
-    });
+  /** Validates an uploaded backup. @returns The work that unpacks it */
+  async workFor(caller: Caller, file: string, options: ImportOptions): Promise<UploadWork> {
+    const plan = await this.planner.plan(caller, file, options);
+    const { project, name } = plan.instance;
+    return {
+      description: 'Restoring backup',
+      project: project.name,
+      resources: resourcesOf({ project: project.name, name }),
+      failure: 'Create instance from backup',
+      run: (signal) =>
+        this.carryOut(
+          caller,
+          plan,
+          (to) => unpackVolume(arrivedOf(plan, file), to, signal),
+          signal,
+          this.planner.dependentsIn(file, plan, signal),
+        ),
+      over: this.names.reserve(project.name, name),
+    };
   }
 
-  /** The same for a backup without snapshots whose files `fillOf` brings: those of the root disk, or of the volume of a dependent disk. */
+  /** Imports a backup without snapshots whose files `fillOf` brings: those of the root disk, or of the volume of a dependent disk. */
   async createFrom(
     caller: Caller,
     backup: DescribedBackup,

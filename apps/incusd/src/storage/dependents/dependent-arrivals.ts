@@ -32,6 +32,8 @@ export interface ArrivingVolume {
   readonly snapshots: readonly Omit<NewStorageVolumeSnapshot, 'volumeId'>[];
   /** The volume that it is copied from, which must not change during that. */
   readonly source?: StorageVolumeRecord;
+  /** An ordinary volume, for a pool that has no dependent ones. */
+  readonly isIndependent?: boolean;
   /** Creates the volume and its snapshots on disk. */
   make(undo: Undo): Promise<void>;
 }
@@ -86,12 +88,12 @@ export class DependentArrivals {
 
   private admit(view: View, caller: Caller, arriving: readonly ArrivingVolume[]): void {
     const taken = new Set<string>();
-    for (const { volume, snapshots } of arriving) {
+    for (const { volume, snapshots, isIndependent = false } of arriving) {
       demandInProject(caller, 'can_create_storage_volumes', volume.project);
       const key = `${volume.pool}/${volume.name}`;
       if (taken.has(key) || findStorageVolume(view, volume) !== undefined) throw conflict(`Volume ${quote(volume.name)} already exists`);
       taken.add(key);
-      requireFitToDepend(view, volume.nodeId, volume);
+      if (!isIndependent) requireFitToDepend(view, volume.nodeId, volume);
       admitArrivingVolume(view, volume, snapshots.length);
     }
   }

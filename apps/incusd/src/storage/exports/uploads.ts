@@ -62,6 +62,23 @@ export class Uploads {
     }
   }
 
+  /** As {@link receive}, for a request that only looks at the file. */
+  async inspect<T>(caller: Caller, body: Readable, look: (file: string) => Promise<T>): Promise<T> {
+    const file = this.files.working();
+    const chunks = body.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>;
+    try {
+      return await this.claims.during(caller.project, (claim) =>
+        this.files.use(() => saveSparse(file, chunks, (bytes) => claim.take(bytes)).then(() => look(file))),
+      );
+    } catch (error) {
+      await chunks.return?.();
+      body.resume();
+      throw noRoom(error);
+    } finally {
+      await rm(file, { force: true });
+    }
+  }
+
   /** Runs a part of the work on an upload with an empty directory, which is removed afterwards or by the next start. */
   async inScratch<T>(work: (folder: string) => Promise<T>): Promise<T> {
     const folder = this.files.working();

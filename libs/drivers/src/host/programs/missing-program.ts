@@ -37,6 +37,7 @@ const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
   ['zstd', /^zstd$/],
   ['bzip2', /^bzip2$/],
   ['lz4', /^lz4$/],
+  ['lzop', /^lzop$/],
   ['gzip', /^gzip$/],
   ['tar', /^tar$/],
   ['kmod', /^modprobe$/],

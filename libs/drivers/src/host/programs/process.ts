@@ -277,10 +277,10 @@ export async function start(argv: readonly [string, ...string[]], options: Strea
 export async function startReader(
   argv: readonly [string, ...string[]],
   inputPath: string,
-  { owns = [], ...options }: Pick<ProcessOptions, 'cwd' | 'prefix'> & Pick<Confinement, 'owns'> = {},
+  { owns = [], reads = [], ...options }: Pick<ProcessOptions, 'cwd' | 'prefix'> & Pick<Confinement, 'owns' | 'reads'> = {},
 ): Promise<Omit<RunningProcess, 'stdin'>> {
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' };
-  const confinement = { user: 'reader', owns } as const;
+  const confinement = { user: 'reader', owns, reads } as const;
   const child = await launch(argv, { ...options, env, inputPath, confinement, asNobody: process.getuid?.() === 0 }, [1, 2]);
   // Node drops what nobody has read yet when a program it forked ends; for a listener of this kind it is kept.
   child.stream(1).on('readable', () => undefined);

@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { NOBODY, startReader } from '../../host/programs/process.js';
-import { detectPacking } from './compression.js';
+import { detectPacking, isLzo, knownPacking, readMagic } from './compression.js';
 import { corrupt } from './corrupt-archive.js';
 
 /** An image file as an uncompressed tar stream. */
@@ -46,6 +46,13 @@ export async function openArchive(file: string): Promise<ArchiveStream> {
   // Takes a quarter of the time of others, but need not be installed.
   if (packing.extension === '.tar.gz') return throughIgzip(file);
   return throughProgram(packing.decompressor, file);
+}
+
+/** As {@link openArchive}, for a file with any content: decompressed if it is compressed, also with lzo. */
+export async function openContent(file: string): Promise<ArchiveStream> {
+  const head = await readMagic(file);
+  if (isLzo(head)) return throughProgram(['lzop', '-dc'], file);
+  return knownPacking(head)?.decompressor === undefined ? plainTar(file) : openArchive(file);
 }
 
 /** A program that reopens a file needs permission to read it. The parent directories keep other users out. */

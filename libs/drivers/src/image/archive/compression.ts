@@ -52,12 +52,18 @@ export function packingOf(head: Buffer): Packing {
   return known;
 }
 
-export async function detectPacking(file: string): Promise<Packing> {
+export const detectPacking = async (file: string): Promise<Packing> => packingOf(await readMagic(file));
+
+/** The first {@link MAGIC_BYTES} of a file. */
+export async function readMagic(file: string): Promise<Buffer> {
   const handle = await open(file, 'r');
   try {
     const { buffer, bytesRead } = await handle.read(Buffer.alloc(MAGIC_BYTES), 0, MAGIC_BYTES, 0);
-    return packingOf(buffer.subarray(0, bytesRead));
+    return buffer.subarray(0, bytesRead);
   } finally {
     await handle.close();
   }
 }
+
+/** Only backups of Proxmox may use lzo: stock Incus could not read an image in it. */
+export const isLzo = startsWith(0x89, 0x4c, 0x5a, 0x4f, 0x00, 0x0d, 0x0a, 0x1a, 0x0a);

@@ -9,6 +9,8 @@ import { type DiskSource, inputOf, qemuImg } from './qemu-img.js';
 export interface CheckedDisk extends DiskSource {
   /** The disk as a guest sees it. */
   readonly bytes: number;
+  /** The last of those bytes, which are zeros and not in the file. */
+  readonly addedBytes?: number;
 }
 
 const DISK_BYTES_MAX = 64 * 1024 ** 4;
@@ -19,7 +21,17 @@ const VMDK_DESCRIPTOR_BYTES = 20 * SECTOR_BYTES;
 /** A file in no known format is a raw disk. @throws Fault `invalid` with the next step */
 export async function checkDisk(file: string, signal?: AbortSignal): Promise<CheckedDisk> {
   const ends = await readEnds(file);
-  const disk = await checkAs(diskFormatOf(ends), file, ends, signal);
+  return requireUsableSize(await checkAs(diskFormatOf(ends), file, ends, signal));
+}
+
+/** The disk with at least the size that its description states. @throws Fault `invalid` */
+export function grownTo(disk: CheckedDisk, capacity = 0): CheckedDisk {
+  const bytes = Math.ceil(capacity / SECTOR_BYTES) * SECTOR_BYTES;
+  return bytes > disk.bytes ? requireUsableSize({ ...disk, bytes, addedBytes: bytes - disk.bytes }) : disk;
+}
+
+/** @throws Fault `invalid` */
+export function requireUsableSize(disk: CheckedDisk): CheckedDisk {
   if (disk.bytes === 0) throw invalid('The disk is empty');
   if (disk.bytes > DISK_BYTES_MAX) throw invalid('The disk is larger than 64TiB');
   return disk;
@@ -42,7 +54,7 @@ async function checkAs(format: DiskFormat | undefined, file: string, ends: FileE
       return checkMapped({ file, format }, ends.bytes, signal);
     case 'vmdk-descriptor':
       throw invalid(
-        'This vmdk file only describes a disk whose data is in other files. Import the "-flat.vmdk" file, or make one file of them: qemu-img convert -O qcow2 FILE disk.qcow2',
+        'This vmdk file only describes a disk whose data is in other files. Import the "-flat.vmdk" file, or make one file of them: qemu-img convert -O qcow2 FILE disk.qcow2. For a disk with snapshots use only the latter, or "incus import" with the directory of the VM',
       );
     case 'vmdk-delta':
       throw needsOtherFile();

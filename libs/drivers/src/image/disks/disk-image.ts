@@ -44,13 +44,16 @@ export async function writeQcow2(
   options: Pick<QemuImgOptions, 'onProgress' | 'signal' | 'fileBytesMax'>,
 ): Promise<void> {
   await writeFile(target, '', { flag: 'wx', mode: 0o600 });
-  await convert(source, ['-O', 'qcow2', inputOf(source)], target, options);
+  // qemu-img joins its inputs.
+  const zeros =
+    source.addedBytes === undefined ? [] : [`json:${JSON.stringify({ driver: 'null-co', size: source.addedBytes, 'read-zeroes': true })}`];
+  await convert(source, ['-O', 'qcow2', inputOf(source), ...zeros], target, options);
 }
 
 /** The first {@link HEAD_BYTES} of a disk. @param scratch As `target` of {@link writeQcow2}. */
 export async function readDiskHead(source: CheckedDisk, scratch: string, signal?: AbortSignal): Promise<Buffer> {
   await writeFile(scratch, '', { flag: 'wx', mode: 0o600 });
-  const bytes = Math.min(HEAD_BYTES, source.bytes - (source.bytes % SECTOR_BYTES));
+  const bytes = Math.min(HEAD_BYTES, source.bytes - (source.addedBytes ?? 0) - (source.bytes % SECTOR_BYTES));
   await convert(source, ['-O', 'raw', inputOf(source, bytes)], scratch, { signal });
   const head = await readFile(scratch);
   await rm(scratch);
@@ -69,6 +72,7 @@ async function convert(
     qemuImg(['convert', '-p', ...args, `./${basename(target)}`], source.file, unreadable, {
       ...options,
       diskBytes: source.bytes,
+      readsSiblings: source.layers !== undefined,
       cwd,
       target,
     });

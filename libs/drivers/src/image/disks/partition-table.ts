@@ -6,6 +6,8 @@ export interface PartitionTable {
   readonly bytesMin: number;
   /** Undefined: the list of partitions is not at the beginning of the disk. */
   readonly hasEfiPartition: boolean | undefined;
+  /** In bytes. */
+  readonly efiPartitionAt?: number;
   /** Whether the first sector has a program for a BIOS. */
   readonly hasBootCode: boolean;
 }
@@ -44,7 +46,9 @@ export function partitionTableOf(head: Buffer): PartitionTable | undefined {
   if (isProtective && sectorBytes !== undefined) return { ...gptOf(head, sectorBytes), hasBootCode };
   const used = entries.filter((entry) => entry[4] !== 0 && entry[4] !== MBR_PROTECTIVE);
   const sectors = Math.max(isProtective ? 2 : 1, ...used.map((entry) => entry.readUInt32LE(8) + entry.readUInt32LE(12)));
-  return { bytesMin: sectors * SECTOR_BYTES, hasEfiPartition: used.some((entry) => entry[4] === MBR_EFI), hasBootCode };
+  const efi = used.find((entry) => entry[4] === MBR_EFI);
+  const place = efi === undefined ? {} : { efiPartitionAt: efi.readUInt32LE(8) * SECTOR_BYTES };
+  return { bytesMin: sectors * SECTOR_BYTES, hasEfiPartition: efi !== undefined, ...place, hasBootCode };
 }
 
 function gptOf(head: Buffer, sectorBytes: number): Omit<PartitionTable, 'hasBootCode'> {
@@ -54,7 +58,8 @@ function gptOf(head: Buffer, sectorBytes: number): Omit<PartitionTable, 'hasBoot
   const start = Number(header.readBigUInt64LE(72)) * sectorBytes;
   const entryBytes = Math.max(header.readUInt32LE(84), GPT_ENTRY_BYTES_MIN);
   const end = start + header.readUInt32LE(80) * entryBytes;
-  for (let at = start; at < Math.min(end, head.length); at += entryBytes)
-    if (hasAt(head, at, GPT_EFI)) return { bytesMin, hasEfiPartition: true };
+  for (let at = start; at < Math.min(end, head.length - GPT_ENTRY_BYTES_MIN + 1); at += entryBytes)
+    if (hasAt(head, at, GPT_EFI))
+      return { bytesMin, hasEfiPartition: true, efiPartitionAt: Number(head.readBigUInt64LE(at + 32)) * sectorBytes };
   return { bytesMin, hasEfiPartition: end <= head.length ? false : undefined };
 }

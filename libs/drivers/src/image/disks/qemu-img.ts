@@ -1,4 +1,5 @@
 /** Runs `qemu-img` on files from strangers: without privileges, with the format named, and within limits. */
+import { dirname } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { notStarted } from '../../host/programs/missing-program.js';
 import { type RunningProcess, start, startReader } from '../../host/programs/process.js';
@@ -22,6 +23,8 @@ export interface DiskSource {
   readonly file: string;
   readonly format: ReadableFormat;
   readonly range?: FileRange | undefined;
+  /** Of a vmdk in several files: the daemon's own descriptors beside `file`, the newest first. */
+  readonly layers?: readonly string[] | undefined;
 }
 
 export interface QemuImgOptions extends ConversionOptions {
@@ -34,6 +37,8 @@ export interface QemuImgOptions extends ConversionOptions {
   readonly target?: string;
   /** Without an input: the raw disk that it reads. */
   readonly disk?: string;
+  /** It may also read the files in the directory of its input. */
+  readonly readsSiblings?: boolean;
   /** Gets each line of the output, and may throw. */
   readonly onLine?: (line: string) => void;
 }
@@ -58,10 +63,11 @@ const DRIVERS: Readonly<Record<ReadableFormat, object>> = {
 };
 
 /** How `qemu-img` finds the disk on its standard input. @param firstBytes Only so much of the disk */
-export function inputOf({ format, range }: DiskSource, firstBytes?: number): string {
+export function inputOf({ format, range, layers }: DiskSource, firstBytes?: number): string {
   const whole = { driver: 'file', filename: '/proc/self/fd/0' };
   const file = range === undefined ? whole : { driver: 'raw', offset: range.offset, size: range.length, file: whole };
-  const disk = { ...DRIVERS[format], file };
+  const above = (backing: object | null, filename: string): object => ({ driver: 'vmdk', file: { driver: 'file', filename }, backing });
+  const disk = layers?.reduceRight<object | null>(above, null) ?? { ...DRIVERS[format], file };
   return `json:${JSON.stringify(firstBytes === undefined ? disk : { driver: 'raw', size: firstBytes, file: disk })}`;
 }
 
@@ -87,7 +93,7 @@ export async function qemuImg(
   const program =
     input === undefined
       ? await start(argv, { prefix, confinement: { user: 'root', capabilities: ['dac_read_search'], reads, writes } })
-      : await startReader(argv, input, { prefix, cwd, owns: writes });
+      : await startReader(argv, input, { prefix, cwd, owns: writes, reads: options.readsSiblings === true ? [dirname(input)] : [] });
   const { status, said } = await follow(program, options);
   if (status === 0) return;
   if (status === NOT_FOUND || status === NOT_EXECUTABLE) throw notStarted(['qemu-img'], Object.assign(new Error(said), { code: 'ENOENT' }));

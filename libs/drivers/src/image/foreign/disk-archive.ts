@@ -20,11 +20,11 @@ const RANGES_MAX = 1_000_000;
 const NOT_FOREIGN = /^(metadata\.yaml|rootfs\.img)$|^(rootfs|templates|backup|bin|boot|dev|etc|lib|sbin|usr|var)(\/|$)/;
 
 /** The files of an archive of disks. Ends with `undefined` at the first entry that such an archive cannot have. */
-async function* filesOf(reader: TarReader): AsyncGenerator<TarEntry | undefined> {
+async function* filesOf(reader: TarReader, entriesMax = ENTRIES_MAX): AsyncGenerator<TarEntry | undefined> {
   for (let count = 0, entry = await reader.next(); entry !== undefined; entry = await reader.next()) {
     const name = Buffer.from(normalName(entry.name), 'latin1').toString('utf8');
     const isPlain = entry.kind === 'file' || entry.kind === 'directory';
-    if (++count > ENTRIES_MAX || !isPlain || NOT_FOREIGN.test(name) || name.split('/').length > 2) return yield undefined;
+    if (++count > entriesMax || !isPlain || NOT_FOREIGN.test(name) || name.split('/').length > 2) return yield undefined;
     // The tar of macOS adds "._NAME" for the attributes of each file.
     if (entry.kind === 'file' && !/(^|\/)\._/.test(name)) yield { ...entry, name };
   }
@@ -45,11 +45,16 @@ export async function isDiskArchive(tar: AsyncIterable<Buffer>): Promise<boolean
 }
 
 /** @returns Undefined: a later entry shows that it is an image after all. */
-export function unpackDiskArchive(file: string, fileBytes: number, staging: Staging): Promise<ArchiveFiles | undefined> {
+export function unpackDiskArchive(
+  file: string,
+  fileBytes: number,
+  staging: Staging,
+  entriesMax?: number,
+): Promise<ArchiveFiles | undefined> {
   return staging.read(file, fileBytes, async (tar, report) => {
     const reader = new TarReader(tar);
     const files = new Map<string, string>();
-    for await (const entry of filesOf(reader)) {
+    for await (const entry of filesOf(reader, entriesMax)) {
       if (entry === undefined) return undefined;
       if (files.has(entry.name)) throw invalid(`The archive has the file ${JSON.stringify(entry.name)} twice`);
       files.set(entry.name, await staging.save(contentOf(reader, entry), report));

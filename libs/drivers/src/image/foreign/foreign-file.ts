@@ -3,14 +3,14 @@ import { stat } from 'node:fs/promises';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { ByteSource } from '../archive/byte-source.js';
-import { knownPacking } from '../archive/compression.js';
+import { isLzo, knownPacking } from '../archive/compression.js';
 import { corruptionOf } from '../archive/corrupt-archive.js';
-import { type CheckedDisk, checkDisk } from '../disks/disk-check.js';
+import { type CheckedDisk, checkDisk, grownTo } from '../disks/disk-check.js';
 import { diskFormatOf, type FileEnds, hasAt, HEAD_BYTES, isIso, readEnds, SECTOR_BYTES } from '../disks/disk-format.js';
 import { looksLikeRawDisk } from '../disks/partition-table.js';
+import { bootDiskFirst, type Guest } from '../parsers/guest.js';
 import { isDiskArchive, isDiskName, isOvfName, unpackDiskArchive } from './disk-archive.js';
 import { readOva } from './ova.js';
-import type { OvfMachine } from './ovf.js';
 import type { Staging } from './staging.js';
 
 export interface ForeignFile {
@@ -25,9 +25,10 @@ export interface ForeignMachine {
   /** A number is the size of an empty disk. */
   readonly further: readonly (CheckedDisk | number)[];
   /** Undefined unless it was an OVA. */
-  readonly described: OvfMachine | undefined;
+  readonly described: Guest | undefined;
 }
 
+export const VMA_SIGNATURE = 'VMA\0';
 const OTHER_ARCHIVES = { zip: 'PK\x03\x04', '7z': "7z\xbc\xaf'\x1c", rar: 'Rar!\x1a\x07' } as const;
 
 /**
@@ -48,6 +49,9 @@ export async function probeForeign(file: string, isSaidToBeRaw = false): Promise
 
 function kindOf(ends: Pick<FileEnds, 'head' | 'tail'>): ForeignFile['kind'] | undefined {
   const { head } = ends;
+  if (hasAt(head, 0, VMA_SIGNATURE)) throw invalid('The file is the Proxmox backup (VMA) of a whole VM. Import it with "incus import"');
+  if (isLzo(head))
+    throw invalid('The file is compressed with lzo. Import a Proxmox backup with "incus import", and unpack a disk with "lzop -d" first');
   if (diskFormatOf(ends) !== undefined) return 'disk';
   if (isIso(head)) return 'iso';
   if (looksLikeRawDisk(head)) return 'disk';
@@ -55,7 +59,9 @@ function kindOf(ends: Pick<FileEnds, 'head' | 'tail'>): ForeignFile['kind'] | un
   if (archive !== undefined) throw invalid(`The file is a ${archive} archive. Unpack it, and import the disk or the OVA in it`);
   const text = head.toString('latin1', 0, 4096);
   if (/^[^<]{0,3}<[^]*Envelope/.test(text))
-    throw invalid('An OVF description needs its disks. Pack them into an OVA and import that: tar -cf vm.ova *.ovf *.vmdk');
+    throw invalid(
+      'An OVF description needs its disks. Pack them into an OVA and import that: tar -cf vm.ova *.ovf *.vmdk. "incus import" takes it as it is',
+    );
   if (/^\s*<(!doctype html|html)/i.test(text)) throw invalid('The file is a web page. Use the address of the download itself');
   return head.length >= SECTOR_BYTES && /[^\t\n\r -~]/.test(text) ? 'unknown' : undefined;
 }
@@ -79,7 +85,7 @@ async function packedKind(file: string, kindOfContent: typeof kindOf): Promise<F
 }
 
 /** The oldest tar format has no signature but the form of its checksum. An empty archive is a few blocks of zeros. */
-const beginsTar = (head: Buffer): boolean =>
+export const beginsTar = (head: Buffer): boolean =>
   hasAt(head, 257, 'ustar') ||
   /^[ 0-7]{6}[0-7\0 ][\0 ]$/.test(head.toString('latin1', 148, 156)) ||
   (head.length < HEAD_BYTES && head.every((byte) => byte === 0));
@@ -104,7 +110,9 @@ export async function openForeign(foreign: ForeignFile, staging: Staging): Promi
   if (ova === undefined && found.length > 1)
     throw invalid(`The archive holds ${found.length} disks and no OVF description. Unpack it, and import the disks one by one`);
   const disks: (CheckedDisk | number)[] = [];
-  for (const disk of found) disks.push(typeof disk === 'number' ? disk : await checkMember(disk, staging));
+  const described = ova === undefined ? [] : bootDiskFirst(ova.machine);
+  for (const [index, disk] of found.entries())
+    disks.push(typeof disk === 'number' ? disk : grownTo(await checkMember(disk, staging), described[index]?.bytes));
   const [boot, ...further] = disks;
   if (typeof boot !== 'object') throw noBootDisk();
   return { boot, further, described: ova?.machine };
@@ -113,7 +121,7 @@ export async function openForeign(foreign: ForeignFile, staging: Staging): Promi
 const noBootDisk = (): Fault => invalid('The OVA has no disk to boot from. Create an empty VM, and install its system from an ISO');
 
 /** The disks of an OVA may be compressed by themselves. */
-async function checkMember(file: string, staging: Staging): Promise<CheckedDisk> {
+export async function checkMember(file: string, staging: Staging): Promise<CheckedDisk> {
   const isCompressed = knownPacking((await readEnds(file)).head)?.decompressor !== undefined;
   return checkDisk(await plainFileOf({ file, kind: 'disk', isCompressed }, staging), staging.options.signal);
 }

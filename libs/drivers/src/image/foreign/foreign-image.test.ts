@@ -4,7 +4,7 @@ import { createReadStream, mkdtempSync, readFileSync, rmSync, statSync, writeFil
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
-import { converted, DISK_BYTES, FORMATS, packOva, rawDisk } from '../../../../../test/fixtures/images/foreign-disks.js';
+import { converted, DISK_BYTES, FORMATS, ovfText, packOva, rawDisk } from '../../../../../test/fixtures/images/foreign-disks.js';
 import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { fileDisk } from '../../disk/disk-file.js';
 import { unpackImage } from '../packing/image-unpack.js';
@@ -194,4 +194,10 @@ describe('an OVA', () => {
   ])('is refused for %s in its manifest', async (_, change, message) => {
     await expect(imported(packOva(folder, { disks: ['stream.vmdk'] }, change))).rejects.toThrow(message);
   });
+});
+
+test('a disk of an OVA gets the capacity that its description states', async () => {
+  writeFileSync(join(folder, 'large.ovf'), ovfText({ disks: ['disk.qcow2'] }).replace('capacity="4"', 'capacity="6"'));
+  const disk = readFileSync(await rootDiskOf(await imported(made('tar -cf out large.ovf disk.qcow2'))));
+  expect(disk.equals(Buffer.concat([readFileSync(raw)], 6 * 1024 ** 2))).toBe(true);
 });

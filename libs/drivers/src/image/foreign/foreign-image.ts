@@ -72,7 +72,12 @@ function requireDisk({ kind }: ForeignFile, isSaidToBeRaw: boolean): void {
 async function asQcow2(disk: CheckedDisk, staging: Staging, mayStay = true): Promise<string> {
   const { signal, room, onProgress } = staging.options;
   const { size, blocks } = await stat(disk.file);
-  if (disk.format === 'qcow2' && mayStay && size <= Math.min(blocks * 512 + (room?.bytesLeft ?? Infinity), 2 * blocks * 512 + SLACK_BYTES))
+  if (
+    disk.format === 'qcow2' &&
+    mayStay &&
+    disk.addedBytes === undefined &&
+    size <= Math.min(blocks * 512 + (room?.bytesLeft ?? Infinity), 2 * blocks * 512 + SLACK_BYTES)
+  )
     return disk.file;
   const target = staging.newPath();
   const convert = (signal: AbortSignal | undefined): Promise<void> =>

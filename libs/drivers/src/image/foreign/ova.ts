@@ -5,48 +5,78 @@ import { posix } from 'node:path';
 import { unescape } from 'node:querystring';
 import { invalid } from '@incus/base/fault.js';
 import { cutShort } from '../disks/disk-faults.js';
+import { bootDiskFirst, type Guest } from '../parsers/guest.js';
+import { DESCRIPTION_BYTES_MAX } from '../parsers/items.js';
+import { parseGuests } from '../parsers/run-parser.js';
 import type { ArchiveFiles } from './disk-archive.js';
-import { type OvfMachine, readOvf } from './ovf.js';
 import type { StagingOptions } from './staging.js';
 
-const TEXT_BYTES_MAX = 2 * 1024 * 1024;
-
 export interface Ova {
-  readonly machine: OvfMachine;
-  /** For each disk of the VM its staged file, or the size of an empty one. */
+  readonly machine: Guest;
+  /** For each disk of the VM its staged file, or the size of an empty one. The boot disk is first. */
   readonly disks: readonly (string | number)[];
 }
 
-/** Reads the description, and checks the files against it and against the manifest. @throws Fault `invalid` */
-export async function readOva(files: ArchiveFiles, ovfName: string, options: StagingOptions): Promise<Ova> {
-  const find = (name: string): string => {
+/** @param name As a description refers to a file. @throws Fault `invalid` for an absolute path, a URL, or one with `..` */
+export function requireInside(name: string): void {
+  if ([name, unescape(name)].some((form) => /^([\\/]|[a-z][\w+.-]*:[\\/])|(^|[\\/])\.\.([\\/]|$)/i.test(form)))
+    throw invalid(
+      `The file ${JSON.stringify(name)} is outside of the directory of the description. Copy it there, and change the path to its name`,
+    );
+}
+
+/** The staged files of an archive, by the names that its description has for them. */
+export class DescribedFiles {
+  constructor(
+    private readonly files: ArchiveFiles,
+    private readonly descriptionName: string,
+  ) {}
+
+  /** @param below A directory beside the description. @throws Fault `invalid` */
+  find(name: string, below = '.'): string {
+    requireInside(name);
+    const directory = posix.join(posix.dirname(this.descriptionName), below);
     // References are URLs, but some producers leave spaces as they are.
-    const path = [name, unescape(name)].map((form) => files.get(posix.join(posix.dirname(ovfName), form))).find(Boolean);
-    if (path === undefined)
-      throw invalid(`The OVA lacks its file ${JSON.stringify(name)}. It may be cut short: download or export it again`);
-    return path;
-  };
-  const manifests = [...files].filter(([name]) => /\.mf$/i.test(name));
-  if (manifests.length > 1) throw invalid('The OVA has more than one manifest');
-  for (const [, path] of manifests) await checkManifest((await readText(path)).toString('utf8'), find, options);
-  const machine = await readOvf(await readText(files.get(ovfName) ?? ''));
-  const disks: (string | number)[] = [];
-  for (const disk of machine.disks) {
-    if (disk.file === undefined) {
-      disks.push(disk.bytes);
-      continue;
-    }
-    const { name, bytes = 0 } = disk.file;
-    const { size } = await stat(find(name));
+    const path = [name, unescape(name)].map((form) => this.files.get(posix.join(directory, form))).find(Boolean);
+    if (path !== undefined) return path;
+    const whole = /\.vmx$/i.test(this.descriptionName) ? 'VM' : 'OVA';
+    throw invalid(`The ${whole} lacks its file ${JSON.stringify(name)}. It may be cut short: download or export it again`);
+  }
+
+  /** @param bytes The size that the description states. */
+  async findWhole(name: string, bytes = 0): Promise<string> {
+    const path = this.find(name);
+    const { size } = await stat(path);
     if (size < bytes) throw cutShort(`${JSON.stringify(name)} has ${size} bytes, but the OVF description says ${bytes}`);
-    if (disks.includes(find(name))) throw invalid(`Two disks of the OVA are in the same file ${JSON.stringify(name)}`);
-    disks.push(find(name));
+    return path;
+  }
+
+  async verifyManifest(options: StagingOptions): Promise<void> {
+    const manifests = [...this.files].filter(([name]) => /\.mf$/i.test(name));
+    if (manifests.length > 1) throw invalid('The OVA has more than one manifest');
+    for (const [, path] of manifests) await checkManifest((await readText(path)).toString('utf8'), (name) => this.find(name), options);
+  }
+}
+
+/** Reads the description, and checks the files against it and against the manifest. @throws Fault `invalid` */
+export async function readOva(archive: ArchiveFiles, ovfName: string, options: StagingOptions): Promise<Ova> {
+  const files = new DescribedFiles(archive, ovfName);
+  await files.verifyManifest(options);
+  const [machine, ...others] = await parseGuests('ovf', await readText(archive.get(ovfName) ?? ''), options);
+  if (machine === undefined || others.length > 0)
+    throw invalid(`The OVA holds ${others.length + 1} VMs, and an image only one. Create an instance of each with "incus import"`);
+  const disks: (string | number)[] = [];
+  for (const { file, fileBytes, bytes = 0 } of bootDiskFirst(machine)) {
+    const disk = file === undefined ? bytes : await files.findWhole(file, fileBytes);
+    if (typeof disk === 'string' && disks.includes(disk))
+      throw invalid(`Two disks of the OVA are in the same file ${JSON.stringify(file)}. Create an instance of it with "incus import"`);
+    disks.push(disk);
   }
   return { machine, disks };
 }
 
 async function readText(path: string): Promise<Buffer> {
-  if ((await stat(path)).size > TEXT_BYTES_MAX) throw invalid('The description or the manifest of the OVA is larger than 2MiB');
+  if ((await stat(path)).size > DESCRIPTION_BYTES_MAX) throw invalid('The description or the manifest of the OVA is larger than 2MiB');
   return readFile(path);
 }
 

@@ -91,6 +91,8 @@ async function makeRootfs(path: string): Promise<void> {
 }
 
 interface ArchiveOptions {
+  /** Default: {@link openArchive}. */
+  readonly open?: typeof openArchive;
   /** The entry under the name it has in the area; undefined: it belongs to something else. */
   readonly select?: (entry: TarEntry) => TarEntry | undefined;
   readonly onProgress: (readBytes: number) => void;
@@ -110,7 +112,7 @@ export async function unpackArchive(
   options: ArchiveOptions,
 ): Promise<void> {
   options.signal?.throwIfAborted();
-  const archive = await openArchive(file);
+  const archive = await (options.open ?? openArchive)(file);
   let tar: RunningProcess;
   try {
     tar = await startTar(directory, options.take !== undefined);

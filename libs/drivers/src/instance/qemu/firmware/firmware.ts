@@ -9,6 +9,7 @@ import { installAdvice } from '../../../host/programs/packages.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import type { UefiVariable } from '../../spec/uefi-variable.js';
 import { initialVariables, withInitial } from '../../uefi/initial-variables.js';
+import { importedBootEntry } from './boot-entry.js';
 import {
   findBios,
   type FirmwareBuild,
@@ -82,7 +83,9 @@ export async function prepareFirmware({ architecture, config, volumePath }: Spec
       : isNamedWithKeys(store.name));
   const build = (isOutdated ? undefined : fitting[0]) ?? best;
   const nvram = join(volumePath, basename(build.template));
-  await (isOutdated || store === undefined ? writeNewStore(nvram, build, config) : writeStore(nvram, build, store));
+  await (isOutdated || store === undefined
+    ? writeNewStore(nvram, build, { architecture, config, volumePath })
+    : writeStore(nvram, build, store));
   // In one step: without the link, the next start would write a blank store.
   const link = join(volumePath, `${NVRAM}.new`);
   await rm(link, { force: true });
@@ -111,12 +114,14 @@ async function storeIn(volumePath: string): Promise<Store | undefined> {
   return found?.isFile() === true ? { name, path, bytes: found.size } : undefined;
 }
 
-/** The firmware's defaults, with the variables of the `initial.*` keys. */
-async function writeNewStore(path: string, build: FirmwareBuild, config: Spec['config']): Promise<void> {
-  const initial = initialVariables(config);
+/** The firmware's defaults, with the variables of the `initial.*` keys and the boot entry of an imported guest. */
+async function writeNewStore(path: string, build: FirmwareBuild, spec: Spec): Promise<void> {
+  const [wanted, entry] = [initialVariables(spec.config), await importedBootEntry(spec)];
+  const initial = [...entry, ...wanted];
   if (initial.length === 0) return writeStore(path, build, undefined);
   const template = await readFile(build.template);
   const defaults = unlessInvalid(() => readVariables(template));
+  if (defaults === undefined && wanted.length === 0) return writeStore(path, build, undefined);
   if (defaults === undefined) throw invalid(`The initial.* keys cannot be applied: the variable store ${build.template} is not formatted`);
   const next = `${path}.new`;
   await rm(next, { force: true });

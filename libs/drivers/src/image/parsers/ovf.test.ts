@@ -5,9 +5,11 @@ import { holds } from '../../../../../test/simulation/holds.js';
 import { Seeded } from '../../../../../test/simulation/seeded.js';
 import { diskFormatOf } from '../disks/disk-format.js';
 import { partitionTableOf } from '../disks/partition-table.js';
-import { type OvfMachine, readOvf } from './ovf.js';
+import { bootDiskFirst, type Guest, GuestSchema } from './guest.js';
+import { readOvf } from './ovf.js';
+import { Report } from './report.js';
 
-const read = (text: string): Promise<OvfMachine> => readOvf(Buffer.from(text));
+const read = async (text: string): Promise<Guest> => GuestSchema.parse((await readOvf(Buffer.from(text)))[0]);
 const PLAIN = ovfText({ disks: ['a.vmdk', 'b.vmdk', 16] });
 
 test.each([
@@ -17,7 +19,7 @@ test.each([
   [{ firmware: 'efi', 'bootOptions.efiSecureBootEnabled': 'true' }, 'secure-boot'],
   [{ firmware: 'efi', 'uefi.secureBoot.enabled': 'TRUE' }, 'secure-boot'],
 ])('the settings %j of VMware mean the firmware %s', async (settings, firmware) => {
-  expect((await read(ovfText({ disks: [], settings }))).firmware).toBe(firmware);
+  expect((await read(ovfText({ disks: [], settings }))).firmware?.value).toBe(firmware);
 });
 
 test.each([
@@ -25,7 +27,7 @@ test.each([
   ['winXPProGuest', true],
   ['darwin19_64Guest', false],
 ])('the guest type %s is Windows: %s', async (osType, isWindows) => {
-  expect((await read(ovfText({ disks: [], osType }))).isWindows).toBe(isWindows);
+  expect((await read(ovfText({ disks: [], osType }))).isWindows?.value).toBe(isWindows);
 });
 
 test('OVF 2 from VirtualBox is read, with the disks in the order of their addresses', async () => {
@@ -38,14 +40,42 @@ test('OVF 2 from VirtualBox is read, with the disks in the order of their addres
     <VirtualHardwareSection>${disk('d1', 1)}${disk('d2', 0)}${nic}${nic}
     <Item><rasd:AllocationUnits>MegaBytes</rasd:AllocationUnits><rasd:ResourceType>4</rasd:ResourceType><rasd:VirtualQuantity>4096</rasd:VirtualQuantity></Item>
     </VirtualHardwareSection><vbox:Machine><Hardware><Firmware type="EFI"/></Hardware></vbox:Machine></VirtualSystem></Envelope>`;
-  expect(await read(text)).toEqual({
-    name: 'desk',
-    memoryBytes: 4 * 1024 ** 3,
-    firmware: 'efi',
-    isWindows: true,
-    disks: [{ file: { name: 'boot.vmdk' } }, { file: { name: 'data.vmdk', bytes: 7 } }],
-    notes: [expect.stringContaining('2 NICs')],
+  expect(await read(text)).toMatchObject({
+    name: { value: 'desk' },
+    memoryBytes: { value: 4 * 1024 ** 3 },
+    firmware: { value: 'efi' },
+    isWindows: { value: true },
+    disks: [{ file: 'boot.vmdk' }, { file: 'data.vmdk', fileBytes: 7 }],
+    nics: [{}, {}],
   });
+});
+
+test('the boot order chooses the root disk, and drives that name one empty disk stay apart', async () => {
+  const drive =
+    '<Item><InstanceID>9</InstanceID><Parent>3</Parent><AddressOnParent>3</AddressOnParent><ResourceType>17</ResourceType><HostResource>ovf:/disk/vmdisk2</HostResource></Item>';
+  const text = PLAIN.replace('</VirtualHardwareSection>', `${drive}$&<vmw:BootOrderSection vmw:instanceId="5" vmw:type="disk"/>`);
+  expect(bootDiskFirst(await read(text)).map(({ file, bytes }) => file ?? bytes)).toEqual(['b.vmdk', 'a.vmdk', 16 * 2 ** 20, 16 * 2 ** 20]);
+});
+
+test('each VM of a collection has its own disks and items', async () => {
+  const system = (name: string, disk: number): string =>
+    `<VirtualSystem ovf:id="${name}"><VirtualHardwareSection><Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/vmdisk${disk}</HostResource></Item></VirtualHardwareSection></VirtualSystem>`;
+  const text = PLAIN.replace(
+    /<VirtualSystem .*<\/VirtualSystem>/s,
+    `<VirtualSystemCollection>${system('web', 0)}${system('db', 1)}</VirtualSystemCollection>`,
+  );
+  const guests = await readOvf(Buffer.from(text));
+  expect(guests.map(({ disks }) => disks.map(({ file }) => file))).toEqual([['a.vmdk'], ['b.vmdk']]);
+  expect(guests.map(({ items }) => items.some(({ value }) => value === 'db'))).toEqual([false, true]);
+});
+
+test('elements and attributes that the reader does not know are reported, and passwords are hidden', async () => {
+  const unknown = '<x:NewSection x:mode="fast"><x:Knob>11</x:Knob></x:NewSection>';
+  const secret = '<ProductSection><Property ovf:key="root" ovf:password="true" ovf:value="hunter2"/></ProductSection>';
+  const rows = new Report(await read(PLAIN.replace('</VirtualSystem>', `${unknown}${secret}$&`))).finish();
+  expect(rows).toContainEqual({ source: 'NewSection: mode=fast, Knob=11', outcome: 'omitted', result: 'Not imported' });
+  expect(rows).toContainEqual(expect.objectContaining({ source: expect.stringContaining('Property "root"'), outcome: 'omitted' }));
+  expect(JSON.stringify(rows)).not.toContain('hunter2');
 });
 
 test('an appliance in several sizes gets its default size', async () => {
@@ -54,20 +84,19 @@ test('an appliance in several sizes gets its default size', async () => {
   const sizes =
     '<DeploymentOptionSection><Configuration ovf:id="s"/><Configuration ovf:id="l" ovf:default="true"/></DeploymentOptionSection>';
   const text = PLAIN.replace('<VirtualSystem ', `${sizes}$&`).replace('</VirtualHardwareSection>', `${cpus('s', 1)}${cpus('l', 8)}$&`);
-  expect((await read(text)).cpus).toBe(8);
+  expect((await read(text)).cpus?.value).toBe(8);
 });
 
 test.each([
   ['an entity of a DTD', PLAIN.replace('<Envelope', '<!DOCTYPE e [<!ENTITY x "y">]>$&').replace('&amp;', '&x;'), 'Invalid OVF'],
   ['very deep nesting', '<a>'.repeat(100_000), 'Invalid OVF'],
-  ['two VMs', PLAIN.replace('</Envelope>', '<VirtualSystem/>$&'), 'holds 2 VMs'],
   ['a disk with a parent', PLAIN.replace('<Disk ', '$&ovf:parentRef="x" '), 'only the changes'],
   ['files in chunks', PLAIN.replace('<File ', '$&ovf:chunkSize="9" '), 'split into chunks'],
 ])('a description with %s is refused', async (_, text, message) => {
   await expect(read(text)).rejects.toThrow(message);
 });
 
-test('a damaged description is refused as invalid, or gives positive whole numbers', async () => {
+test('a damaged description is refused as invalid, or gives a valid guest', async () => {
   const tokens = PLAIN.split(/(?<=[>"])|(?=[<"])/);
   const odd = ['', '-1', '1e9', '9'.repeat(30), 'constructor', 'byte * 2^9999', '../x'];
   const outcomes = new Set<string>();
@@ -75,10 +104,7 @@ test('a damaged description is refused as invalid, or gives positive whole numbe
     const random = new Seeded(seed);
     const changed = tokens.map((token) => (random.chance(0.006) ? random.pick(random.chance(0.7) ? odd : tokens) : token));
     const outcome = await read(changed.join('')).then(
-      ({ cpus = 1, memoryBytes = 1, disks }) => {
-        const numbers = [cpus, memoryBytes, ...disks.map((disk) => (disk.file === undefined ? disk.bytes : 1))];
-        return numbers.every((number) => Number.isSafeInteger(number) && number > 0) ? 'read' : `wrong numbers for seed ${seed}`;
-      },
+      () => 'read',
       (error: unknown) => (error instanceof Fault ? error.kind : `${String(error)} for seed ${seed}`),
     );
     outcomes.add(outcome);

@@ -1,0 +1,126 @@
+import { Readable } from 'node:stream';
+import { type ImportItem, type ImportReport, NO_DESCRIPTION } from '@incus/api/instances/instance-import.js';
+import { messageOf } from '@incus/base/fault.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
+import { command } from '../../cli/command.js';
+import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
+import { quoted } from '../../output/go-text.js';
+import { print, printRaw } from '../../output/stdio.js';
+import { boxTable } from '../../output/table.js';
+import { importBackup, requireReadable, uploadOf } from '../transfer/backup-file.js';
+import { descriptionAt, packDirectory } from '../transfer/vm-directory.js';
+
+/** A description is almost always within so many bytes of a file. */
+const HEAD_BYTES = 8 * 1024 * 1024;
+const COLUMN_WIDTH = 60;
+
+export const importInstance = command({
+  name: 'import',
+  usage: '[<remote>:] <backup file> [<instance name>]',
+  short: 'Import instance backups',
+  long: `Import backups of instances including their snapshots.
+
+The file can also be a VM or container of a different hypervisor: a vzdump archive of Proxmox, an OVA,
+or the directory of an .ovf or .vmx file.`,
+  example: `incus import backup0.tar.gz
+    Create a new instance using backup0.tar.gz as the source.
+
+incus import backup0.tar.gz u2 -c limits.cpu=2 -d eth0,network=test
+    Create u2 with different settings.
+
+incus import shop.ova --dry-run --network "VM Network=incusbr0"
+    Show what becomes of each setting of a VMware VM.
+
+ssh pve vzdump 100 --stdout | incus import - web
+    Import a VM from Proxmox.`,
+  arity: [1, 3],
+  flags: {
+    storage: textFlag('Storage pool name', { short: 's' }),
+    config: listFlag('Config key/value to apply to the new instance', 'c'),
+    device: listFlag('New key/value to apply to a specific device', 'd'),
+    network: listFlag('Network of a different hypervisor and its replacement (FROM=TO)'),
+    'dry-run': boolFlag('Only show what a guest of a different hypervisor would become'),
+  },
+  async run({ cli, args, flags }) {
+    const hasRemote = args.length > 1 && args[0]!.endsWith(':');
+    const [file = '', name = ''] = hasRemote ? args.slice(1) : args;
+    const { client } = await cli.resource(hasRemote ? args[0]! : '');
+    const description = descriptionAt(file);
+    requireReadable(description ?? file);
+    const overrides = { 'X-Incus-config': overrideHeader(flags.config), 'X-Incus-devices': overrideHeader(flags.device) };
+    const headers = {
+      'X-Incus-pool': flags.storage,
+      'X-Incus-name': name,
+      'X-Incus-networks': networksHeader(flags.network),
+      ...overrides,
+    };
+    if (flags.config ?? flags.device) await client.requireExtension('backup_override_config');
+    if (flags['dry-run'] || flags.network !== undefined || description !== undefined) await client.requireExtension('x_guest_import');
+    if (flags['dry-run']) return printReport(await planOf(client, description ?? file, headers), () => true);
+    const source = description === undefined ? file : packDirectory(description);
+    const { metadata } = await importBackup({
+      client,
+      url: '/1.0/instances',
+      file: source,
+      headers,
+      quiet: cli.quiet,
+      importing: 'Importing instance',
+    });
+    const report = metadata?.['x_import'] as ImportReport | undefined;
+    if (report !== undefined && !cli.quiet) printReport(report, ({ outcome }) => outcome === 'changed' || outcome === 'omitted');
+  },
+});
+
+/** Spaces separate the entries of the header, and nothing escapes one. Node sends each character as one byte. */
+function overrideHeader(entries: readonly string[] = []): string {
+  const bad = entries.find((entry) => /[ \p{Cc}]/u.test(entry));
+  if (bad !== undefined) throw new Error(`Cannot import with ${quoted(bad)}, which has white space. Set it after the import`);
+  return Buffer.from(entries.join(' ')).toString('latin1');
+}
+
+function networksHeader(entries: readonly string[] = []): string {
+  const pairs = entries.map((entry): [string, string] => {
+    const [, from, to] = /^(.*)=([^=]+)$/s.exec(entry) ?? [];
+    if (from === undefined || to === undefined) throw new Error(`Invalid --network ${quoted(entry)}. Use FROM=TO, such as vmbr0=incusbr0`);
+    return [from, to];
+  });
+  return new URLSearchParams(pairs).toString();
+}
+
+/** Sends the beginning of the file, and all of it only if the description comes later. */
+async function planOf(client: IncusClient, file: string, given: Readonly<Record<string, string>>): Promise<ImportReport> {
+  const headers = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== ''));
+  const ask = async (chunks: AsyncIterable<Buffer> | readonly Buffer[]): Promise<ImportReport> =>
+    (await client.post<ImportReport>('/1.0/x-plans/import', Readable.from(chunks, { objectMode: false }), { headers })).envelope.metadata;
+  const rest = uploadOf(file).chunks[Symbol.asyncIterator]();
+  const head: Buffer[] = [];
+  let bytes = 0;
+  async function* whole(): AsyncGenerator<Buffer> {
+    yield* head;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  }
+  try {
+    for (let next = await rest.next(); next.done !== true; next = await rest.next()) {
+      head.push(next.value);
+      if ((bytes += next.value.length) >= HEAD_BYTES) break;
+    }
+    return await ask(head).catch((error: unknown) => {
+      if (bytes < HEAD_BYTES || !messageOf(error).includes(NO_DESCRIPTION)) throw error;
+      return ask(whole());
+    });
+  } finally {
+    await rest.return?.();
+  }
+}
+
+/** Breaks lines at spaces, so that an address stays whole. */
+const wrapped = (text: string): string =>
+  text.replaceAll(new RegExp(`(?=.{${COLUMN_WIDTH + 1}})(.{1,${COLUMN_WIDTH}}|\\S+) `, 'g'), '$1\n');
+
+function printReport({ instances }: ImportReport, isShown: (item: ImportItem) => boolean): void {
+  for (const { name, type, items } of instances) {
+    const rows = items.filter(isShown).map(({ source, outcome, result }) => [wrapped(source), outcome, wrapped(result)]);
+    print(`${type === 'container' ? 'Container' : 'VM'} ${quoted(name)}:\n`);
+    if (rows.length > 0) printRaw(boxTable(['SOURCE', 'OUTCOME', 'RESULT'], rows));
+  }
+}

@@ -1,0 +1,107 @@
+/** Packs the directory of a VMware or VirtualBox VM as a tar stream. The server reads the description; this only looks for file names. */
+import { closeSync, createReadStream, openSync, readdirSync, readSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join, posix, sep } from 'node:path';
+import { unescape } from 'node:querystring';
+import { quoted } from '../../output/go-text.js';
+import type { Upload } from './backup-file.js';
+
+const BLOCK_BYTES = 512;
+const TEXT_BYTES_MAX = 2 * 1024 * 1024;
+/** A sparse vmdk has its descriptor within these. */
+const EMBEDDED_BYTES = 21 * BLOCK_BYTES;
+const ENTITIES: Readonly<Record<string, string>> = { amp: '&', apos: "'", quot: '"', lt: '<', gt: '>' };
+
+const isDescription = (name: string): boolean => /^(?!\._).*\.(ovf|vmx)$/i.test(name);
+
+/** @returns The `.ovf` or `.vmx` file that a path is or has. Undefined: it is a different kind of file. */
+export function descriptionAt(path: string): string | undefined {
+  const found = statSync(path, { throwIfNoEntry: false });
+  if (found?.isDirectory() !== true) return found?.isFile() === true && isDescription(basename(path)) ? path : undefined;
+  const [name, ...others] = readdirSync(path).filter(isDescription);
+  if (name === undefined) throw new Error(`The directory ${quoted(path)} has no .ovf or .vmx file`);
+  if (others.length > 0) throw new Error(`The directory ${quoted(path)} has several VMs. Name one file: ${[name, ...others].join(', ')}`);
+  return join(path, name);
+}
+
+function textOf(path: string): string {
+  const [file, data] = [openSync(path, 'r'), Buffer.allocUnsafe(TEXT_BYTES_MAX)];
+  try {
+    const head = data.subarray(0, readSync(file, data, 0, data.length, 0));
+    if (!/\.vmdk$/i.test(path)) return head.toString(head[0] === 0xff ? 'utf16le' : 'utf8');
+    if (head.toString('latin1', 0, 4) === 'KDMV') return head.toString('utf8', BLOCK_BYTES, EMBEDDED_BYTES);
+    return head.toString('latin1', 0, 21) === '# Disk DescriptorFile' ? head.toString() : '';
+  } finally {
+    closeSync(file);
+  }
+}
+
+function namesIn(path: string): string[] {
+  const all = (pattern: RegExp): string[] => [...textOf(path).matchAll(pattern)].map((match) => match.at(-1) ?? '');
+  if (/\.ovf$/i.test(path)) {
+    const files = all(/<(?:\w+:)?File\b[^>]*?href\s*=\s*(["'])(.*?)\1/g);
+    const decoded = files.map((name) => name.replaceAll(/&(\w+);/g, (entity, key: string) => ENTITIES[key] ?? entity));
+    return [basename(path).replace(/ovf$/i, 'mf'), ...decoded, ...decoded.map((name) => unescape(name))];
+  }
+  if (/\.mf$/i.test(path)) return all(/^SHA-?\d+ ?\((.+)\) ?=/gim);
+  if (/\.vmx$/i.test(path)) return all(/"([^"\n]+\.vmdk)"/gi);
+  if (!/\.vmdk$/i.test(path)) return [];
+  return [...all(/^\s*(?:RW|RDONLY)\s[^"\n]*"([^"\n]+)"/gm), ...all(/parentFileNameHint\s*=\s*"(?:[^"\n]*[\\/])?([^"\n]+)"/gi)];
+}
+
+/** The description, and the files in its directory that it leads to. The server names those that are missing or outside. */
+function filesOf(description: string): Map<string, { readonly path: string; readonly size: number }> {
+  const directory = realpathSync(dirname(description));
+  const files = new Map([[basename(description), { path: description, size: statSync(description).size }]]);
+  for (const [from, { path: text }] of files)
+    for (const written of namesIn(text)) {
+      const name = posix.join(posix.dirname(from), written);
+      const path = join(directory, name);
+      const isOutside = posix.isAbsolute(written) || name.startsWith('../');
+      const found = isOutside || files.has(name) ? undefined : statSync(path, { throwIfNoEntry: false });
+      if (found?.isFile() !== true) continue;
+      if (!realpathSync(path).startsWith(join(directory, sep)))
+        throw new Error(`The file ${quoted(name)} is a link out of the directory of the description. Copy it there`);
+      files.set(name, { path, size: found.size });
+    }
+  return files;
+}
+
+const padding = (bytes: number): Buffer => Buffer.alloc((BLOCK_BYTES - (bytes % BLOCK_BYTES)) % BLOCK_BYTES);
+
+/** In the format of GNU tar, which has sizes above 8 GiB. */
+function header(type: '0' | 'L', size: number): Buffer {
+  const block = Buffer.alloc(BLOCK_BYTES);
+  block.write('file');
+  for (const at of [100, 108, 116, 136]) block.write('0000000', at);
+  block[124] = 0x80;
+  block.writeBigUInt64BE(BigInt(size), 128);
+  block.write(`${' '.repeat(8)}${type}`, 148);
+  block.write('ustar  ', 257);
+  block.write(
+    `${block
+      .reduce((sum, byte) => sum + byte, 0)
+      .toString(8)
+      .padStart(6, '0')}\0`,
+    148,
+  );
+  return block;
+}
+
+export function packDirectory(description: string): Upload {
+  const entries = [...filesOf(description)].map(([name, file]) => {
+    const text = Buffer.from(`${name}\0`);
+    return { ...file, head: Buffer.concat([header('L', text.length), text, padding(text.length), header('0', file.size)]) };
+  });
+  const end = Buffer.alloc(2 * BLOCK_BYTES);
+  async function* chunks(): AsyncGenerator<Buffer> {
+    for (const { head, path, size } of entries) {
+      yield head;
+      const stream = createReadStream(path, { highWaterMark: 1024 * 1024, end: Math.max(size - 1, 0) });
+      yield* stream as AsyncIterable<Buffer>;
+      if (stream.bytesRead !== size) throw new Error(`The file ${quoted(path)} has changed during the import. Stop the VM first`);
+      if (size % BLOCK_BYTES !== 0) yield padding(size);
+    }
+    yield end;
+  }
+  return { chunks: chunks(), size: entries.reduce((sum, { head, size }) => sum + head.length + size + padding(size).length, end.length) };
+}

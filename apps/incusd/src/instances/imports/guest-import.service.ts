@@ -1,0 +1,99 @@
+import type { Readable } from 'node:stream';
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import { Undo } from '@incus/base/undo.js';
+import { type ImportReport, NO_DESCRIPTION } from '@incus/api/instances/instance-import.js';
+import { probeForeign } from '@incus/drivers/image/foreign/foreign-file.js';
+import { Staging } from '@incus/drivers/image/foreign/staging.js';
+import { type GuestSource, readGuestSource } from '@incus/drivers/image/guests/guest-source.js';
+import { openGuestContent, requireContent } from '@incus/drivers/image/guests/open-content.js';
+import { type Caller, link } from '../../access/caller.js';
+import type { Operation } from '../../operations/operation.js';
+import { stepProgress } from '../../operations/step-progress.js';
+import { Uploads, type UploadWork } from '../../storage/exports/uploads.js';
+import { PendingNames } from '../core/pending-names.js';
+import { InstanceImportService } from '../exports/instance-import.service.js';
+import { instanceNames } from './guest-names.js';
+import { GuestPlanner } from './guest-planner.js';
+import { GuestWriter } from './guest-writer.js';
+import type { GuestImportOptions } from './import-request.js';
+
+/** `POST /1.0/instances` with a file as its body: a guest of a different hypervisor (decision 85), or else a backup of Incus. */
+@Injectable()
+export class GuestImportService {
+  constructor(
+    @Inject(Uploads) private readonly uploads: Uploads,
+    @Inject(InstanceImportService) private readonly backups: InstanceImportService,
+    @Inject(GuestPlanner) private readonly planner: GuestPlanner,
+    @Inject(GuestWriter) private readonly writer: GuestWriter,
+    @Inject(PendingNames) private readonly names: PendingNames,
+  ) {}
+
+  /** Receives and validates the whole upload; the operation unpacks it. An interrupted upload leaves nothing behind. */
+  receive(caller: Caller, body: Readable, options: GuestImportOptions): Promise<Operation> {
+    return this.uploads.receive(caller, body, async (file) => {
+      const source = await readGuestSource(file, caller.signal);
+      if (source !== undefined) return this.workFor(caller, source, options);
+      if (options.networks.size > 0)
+        throw invalid(`${NO_DESCRIPTION}. For a backup of Incus, use --device NIC,network=NAME instead of --network`);
+      return this.backups.workFor(caller, file, options).catch(async (error: unknown) => {
+        await refuseDisk(file);
+        throw error;
+      });
+    });
+  }
+
+  dryRun(caller: Caller, body: Readable, options: GuestImportOptions): Promise<ImportReport> {
+    return this.uploads.inspect(caller, body, async (file) => {
+      const source = await readGuestSource(file, caller.signal);
+      if (source === undefined) throw invalid(`${NO_DESCRIPTION}. Backups of Incus have no dry run`);
+      const plans = await this.planner.plan(caller, source, this.namesFor(caller, source, options), options);
+      return { instances: plans.map(({ report, instance: { config, devices } }) => ({ ...report, config, devices })) };
+    });
+  }
+
+  private namesFor({ project }: Caller, { guests }: GuestSource, { name }: GuestImportOptions): string[] {
+    return instanceNames(guests, name).map((one) => this.names.choose(project, one));
+  }
+
+  /** The first plan refuses early. The second one has the sizes of the files. */
+  private async workFor(caller: Caller, source: GuestSource, options: GuestImportOptions): Promise<UploadWork> {
+    const { project } = caller;
+    requireContent(source);
+    const names = this.namesFor(caller, source, options);
+    await this.planner.plan(caller, source, names, options);
+    const run: UploadWork['run'] = (signal, operation, room) =>
+      this.uploads.inScratch(async (folder) => {
+        const staging = new Staging({ folder, room, signal, onProgress: stepProgress(operation, 'create_instance_progress') });
+        const contents = await openGuestContent(source, staging);
+        const plans = await this.planner.plan(caller, source, names, options, contents);
+        await Undo.run(async (undo) => {
+          for (const [index, plan] of plans.entries()) await this.writer.write(caller, plan, contents[index], { undo, signal });
+        });
+        operation.updateMetadata({ x_import: { instances: plans.map(({ report }) => report) } satisfies ImportReport });
+      });
+    const resources = { instances: names.map((name) => link(project, 'instances', name)) };
+    const shown = { description: 'Importing instance', project, resources, cancellable: true };
+    return { ...shown, failure: 'Failed to import the instance', run, over: this.reserve(project, names) };
+  }
+
+  private reserve(project: string, names: readonly string[]): () => void {
+    const releases: (() => void)[] = [];
+    const release = (): void => releases.forEach((one) => one());
+    try {
+      for (const name of names) releases.push(this.names.reserve(project, name));
+      return release;
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+}
+
+/** Names a file that is neither a guest nor a backup, if its format is known. @throws Fault `invalid` */
+async function refuseDisk(file: string): Promise<void> {
+  const { kind } = (await probeForeign(file)) ?? {};
+  if (kind === 'iso') throw invalid('The file is an ISO. Import it with "incus storage volume import"');
+  if (kind === 'disk' || kind === 'archive')
+    throw invalid('The file has disks, but no description of a VM. Import the directory of the VM, or use "incus image import"');
+}

@@ -1,0 +1,194 @@
+import { randomUUID } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import type { ImportedInstance } from '@incus/api/instances/instance-import.js';
+import { architectureId } from '@incus/api/values/architecture.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
+import { parseByteSize } from '@incus/api/values/units.js';
+import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
+import { expand } from '@incus/db/repositories/instances/instances.repository.js';
+import { isHeldByAnother } from '@incus/db/repositories/networks/nic-addresses.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import type { NewStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { GuestContent } from '@incus/drivers/image/guests/guest-content.js';
+import type { GuestSource } from '@incus/drivers/image/guests/guest-source.js';
+import type { Guest, GuestDisk } from '@incus/drivers/image/parsers/guest.js';
+import { Report } from '@incus/drivers/image/parsers/report.js';
+import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { demandInProject } from '../../access/authorizer.js';
+import type { Caller } from '../../access/caller.js';
+import { demandReferences } from '../../access/referenced-objects.js';
+import { clock } from '../../clock.js';
+import { freePlaceOf } from '../../storage/dependents/dependent-arrivals.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { StoreOf } from '../../store.port.js';
+import { ConfigChecks } from '../admission/config-checks.js';
+import { devicesOfType } from '../core/device-selectors.js';
+import { requestedProfiles } from '../core/requested-profiles.js';
+import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../create/new-instance-planner.js';
+import { merged, withDevices } from '../exports/import-overrides.js';
+import type { GuestImportOptions } from './import-request.js';
+import { mapBootOrder, mapDisks, type MappedDisk } from './map-disks.js';
+import { mapNics } from './map-nics.js';
+import { architectureOf, type Mapping, mapSettings } from './map-settings.js';
+import { nicTargets } from './nic-targets.js';
+
+export interface FurtherDisk {
+  readonly disk: GuestDisk;
+  readonly volume: NewStorageVolume;
+  readonly isDependent: boolean;
+}
+
+export interface GuestPlan extends NewInstancePlan {
+  readonly rootDisk: GuestDisk;
+  readonly further: readonly FurtherDisk[];
+  readonly report: ImportedInstance;
+}
+
+interface Planned {
+  readonly guest: Guest;
+  readonly name: string;
+  readonly content: GuestContent | undefined;
+}
+
+const PROFILES = ['default'];
+
+/** Plans the instances for the guests of a different hypervisor. They pass the same checks as a user's own request. */
+@Injectable()
+export class GuestPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(NewInstancePlanner) private readonly planner: NewInstancePlanner,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+  ) {}
+
+  /** @param names For each guest. @param contents Undefined: the disks have not been read. @throws Fault */
+  async plan(
+    caller: Caller,
+    { guests }: GuestSource,
+    names: readonly string[],
+    options: GuestImportOptions,
+    contents?: readonly GuestContent[],
+  ): Promise<GuestPlan[]> {
+    const networks = new Set(guests.flatMap(({ nics }) => nics.map(({ network }) => network)));
+    const unknown = [...options.networks.keys()].find((name) => !networks.has(name));
+    if (unknown !== undefined)
+      throw invalid(
+        `The source has no NIC in the network ${quote(unknown)}. Its networks: ${[...networks].map(quote).join(', ') || 'none'}`,
+      );
+    await this.checks.raw({ config: options.overrides?.config ?? {}, devices: {} });
+    for (const type of new Set(guests.map((guest) => guest.type))) await this.checks.runnable(type);
+    return this.store.read((view) =>
+      guests.map((guest, index) => this.planOne(view, caller, { guest, name: names[index] ?? '', content: contents?.[index] }, options)),
+    );
+  }
+
+  private planOne(view: View, caller: Caller, { guest, name, content }: Planned, options: GuestImportOptions): GuestPlan {
+    const project = getProject(view, caller.project);
+    const { profileProject } = requireFreeName(view, project.name, name);
+    const profiles = requestedProfiles(view, profileProject, PROFILES);
+    const inherited = expand({ config: {}, devices: {} }, profiles).devices;
+    const [rootDevice, root] = devicesOfType(inherited, 'disk').find(([, disk]) => disk['path'] === '/') ?? ['root', {}];
+    const pool = options.pool || (root['pool'] ?? '');
+    if (pool === '') throw invalid('The default profile has no root disk. Choose a pool with --storage');
+    const nodeId = this.mounts.memberId(view);
+    const mayDepend = !isSharedPool(getStoragePool(view, nodeId, pool));
+
+    const report = new Report(guest);
+    const mapping: Mapping = {
+      guest,
+      report,
+      config: {},
+      devices: {},
+      isTaken: (key, value) => isHeldByAnother(view, key, value, undefined),
+    };
+    report.add(guest.name?.from ?? [], guest.name?.value === name ? 'mapped' : 'changed', `The name ${name}`, 'No name');
+    mapSettings(mapping, content?.needsEfi);
+    const disks = mapDisks(mapping, { instance: name, pool, rootDevice, rootOptions: root, mayDepend, sizes: content?.sizes });
+    const nics = mapNics(mapping, nicTargets(view, project, options.networks, inherited));
+    mapBootOrder(mapping, new Map([...nics, ...disks.map(({ disk, device }) => [disk.id, device] as const)]));
+    const { 'volatile.uuid': uuid, ...keys } = mapping.config;
+    const own = withOverrides({ config: keys, devices: mapping.devices }, inherited, options, report);
+
+    const [first, ...others] = disks;
+    if (first === undefined || own.devices[rootDevice]?.['path'] !== '/')
+      throw invalid(`The root disk ${quote(rootDevice)} cannot be replaced`);
+    if (guest.type === 'virtual-machine') requireRoom(first, own.devices[rootDevice]);
+    const further = others.flatMap((one) => this.furtherDisk(view, caller, { ...one, nodeId }, own.devices[one.device] ?? {}) ?? []);
+    demandReferences(view, caller, project.name, { ...own, profiles: PROFILES });
+    const draft: Draft = {
+      ...{
+        project,
+        profileProject,
+        name,
+        type: guest.type,
+        ephemeral: false,
+        description: guest.notes?.value.split('\n', 1)[0] ?? '',
+        ...own,
+      },
+      architecture: architectureId(architectureOf(guest)),
+      profiles: PROFILES,
+      expanded: expand(own, profiles),
+    };
+    this.planner.admit(view, draft, { volumes: further.map(({ volume }) => volume) });
+    const config = { ...own.config, 'volatile.cloud-init.instance-id': randomUUID(), 'volatile.last_state.idmap': '[]' };
+    const plan = this.planner.plan(view, draft, config, own.config['volatile.uuid'] ?? uuid);
+    this.mounts.usable(plan.volume.pool);
+    const networks = [...new Set(guest.nics.map(({ network }) => network))];
+    return {
+      ...plan,
+      rootDisk: first.disk,
+      further,
+      report: { name, type: guest.type, source_networks: networks, items: report.finish() },
+    };
+  }
+
+  /** @returns Undefined if an override has removed the disk. */
+  private furtherDisk(
+    view: View,
+    caller: Caller,
+    { device, disk, size, nodeId }: MappedDisk & { readonly nodeId: number },
+    options: ConfigMap,
+  ): FurtherDisk | undefined {
+    if (options['type'] !== 'disk' || !options['pool']) return undefined;
+    const place = freePlaceOf(view, { project: caller.project, nodeId }, [device, options]);
+    requireName(storageVolumeNameError, place.name);
+    demandInProject(caller, 'can_create_storage_volumes', place.project);
+    const contentType = disk.path === undefined ? 'block' : 'filesystem';
+    const isDependent = options['dependent'] === 'true';
+    const presets = withPoolPresets(this.mounts.usable(place.pool).spec.config, 'custom', size === undefined ? {} : { size }, contentType);
+    // A dependent volume has the snapshots of its instance.
+    const config = Object.fromEntries(
+      Object.entries(presets).filter(([key]) => !isDependent || !/^(snapshots\.|security\.shared$)/.test(key)),
+    );
+    const volume = { ...place, contentType, config, description: '', createdAt: clock.timestamp() } as const;
+    admitArrivingVolume(view, volume, 0);
+    return { disk, volume, isDependent };
+  }
+}
+
+type Own = { readonly config: ConfigMap; readonly devices: DevicesMap };
+
+/** The report names only the keys of the overrides, whose values may be secret. */
+function withOverrides(own: Own, inherited: DevicesMap, { overrides }: GuestImportOptions, report: Report): Own {
+  if (overrides === undefined) return own;
+  const options = Object.entries(overrides.devices).flatMap(([device, values]) => Object.keys(values).map((key) => `${device},${key}`));
+  report.add(
+    [],
+    'changed',
+    `These replace what the rows above say: ${[...Object.keys(overrides.config), ...options].join(' ')}`,
+    'Overrides',
+  );
+  return { config: merged(own.config, overrides.config), devices: withDevices(own.devices, { ...inherited, ...own.devices }, overrides) };
+}
+
+function requireRoom({ size = '' }: MappedDisk, root: ConfigMap | undefined): void {
+  if (parseByteSize(root?.['size'] ?? '') < parseByteSize(size))
+    throw invalid(`The root disk of the VM has ${size}, and cannot become smaller`);
+}

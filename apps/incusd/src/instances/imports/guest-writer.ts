@@ -1,0 +1,74 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invariant } from '@incus/base/invariant.js';
+import type { Undo } from '@incus/base/undo.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
+import type { GuestContent } from '@incus/drivers/image/guests/guest-content.js';
+import type { GuestDisk } from '@incus/drivers/image/parsers/guest.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import type { Caller } from '../../access/caller.js';
+import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
+import { VolumeImportService } from '../../storage/volume-exports/volume-import.service.js';
+import { StoreOf } from '../../store.port.js';
+import { rootDisk } from '../core/device-selectors.js';
+import { initialConfig } from '../create/instance-create.service.js';
+import { NewInstanceWriter } from '../create/new-instance-writer.js';
+import { InstanceDeleteService } from '../update/instance-delete.service.js';
+import type { GuestPlan } from './guest-planner.js';
+
+/** Creates an imported instance with its volumes, in one change. */
+@Injectable()
+export class GuestWriter {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(NewInstanceWriter) private readonly writer: NewInstanceWriter,
+    @Inject(VolumeImportService) private readonly imports: VolumeImportService,
+    @Inject(InstanceDeleteService) private readonly deletes: InstanceDeleteService,
+    @Inject(StorageVolumesService) private readonly customVolumes: StorageVolumesService,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+  ) {}
+
+  /** @param undo Deletes the instance if a later guest of the same file fails. */
+  async write(
+    caller: Caller,
+    plan: GuestPlan,
+    content: GuestContent | undefined,
+    { undo, signal }: { readonly undo: Undo; readonly signal: AbortSignal },
+  ): Promise<void> {
+    invariant(content !== undefined, 'each guest has its content');
+    const { instance, volume, further } = plan;
+    const tpmDevice = instance.devices['tpm']?.['type'] === 'tpm' ? 'tpm' : undefined;
+    const wanted = { disks: [plan.rootDisk, ...further.map(({ disk }) => disk)], tpmDevice };
+    const fillOf =
+      (source: GuestDisk, size = ''): Fill =>
+      async (directory, disk, keepsNode) => {
+        await content.write(source, { directory, disk, keepsNode }, wanted);
+        if (instance.type === 'virtual-machine') await disk.fit(diskBytesOf({ size }));
+        signal.throwIfAborted();
+      };
+    const rootConfig = initialConfig(rootDisk(plan.nics.expandedDevices)[1]);
+    const root = { ...volume, config: this.volumes.initialConfig(volume, rootConfig) };
+    await this.writer.write(caller, plan, {
+      snapshots: [],
+      dependents: {
+        volumes: further.map(({ disk, volume: custom, isDependent }) => ({
+          ...{ volume: custom, snapshots: [], isIndependent: !isDependent },
+          make: (own: Undo) => this.imports.restored(custom, own, signal).create(fillOf(disk, custom.config['size'])),
+        })),
+      },
+      makeVolume: (made) =>
+        this.volumes.create(root, fillOf(plan.rootDisk, volume.size), plan.ownerUid, () => undefined, signal).then(made),
+      insertVolumeRows: (tx) => this.volumes.insert(tx, volume, rootConfig),
+    });
+    for (const {
+      volume: { pool, name },
+    } of further.filter(({ isDependent }) => !isDependent))
+      undo.add(`delete the volume ${quote(name)}`, () => this.customVolumes.remove(caller, { pool, type: 'custom', name }));
+    const record = this.store.readNow((view) => getInstance(view, volume.project, volume.name));
+    undo.add(`delete the instance ${quote(record.name)}`, () => this.deletes.remove(caller, record));
+    await this.writer.writePorts(plan);
+  }
+}

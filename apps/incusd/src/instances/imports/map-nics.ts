@@ -1,0 +1,80 @@
+/** The NICs of an imported instance. */
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { GuestNic } from '@incus/drivers/image/parsers/guest.js';
+import { devicesOfType } from '../core/device-selectors.js';
+import { type Mapping, optionsText } from './map-settings.js';
+
+/** A network or a bridge of the host. */
+export interface NicTarget {
+  /** What connects a NIC to it. */
+  readonly options: ConfigMap;
+  readonly hasVlans: boolean;
+  /** Its DNS server refuses a second NIC of one instance. */
+  readonly takesOneNic: boolean;
+}
+
+export interface NicTargets {
+  /** The user's choice for a network of the source, or else the network or bridge of the same name. */
+  readonly named: (network: string) => NicTarget | undefined;
+  /** That of the first NIC in the profiles. */
+  readonly fallback: NicTarget | undefined;
+  readonly profileDevices: DevicesMap;
+}
+
+/**
+ * Only one network of the source goes to the fallback: the import never joins networks that were separate.
+ * @returns The names of the devices by the IDs of their NICs.
+ */
+export function mapNics(mapping: Mapping, { named, fallback, profileDevices }: NicTargets): Map<string, string> {
+  const { guest, report, devices } = mapping;
+  const unnamed = guest.nics.find(({ network }) => named(network) === undefined)?.network;
+  const isSameAsFallback = ({ network }: GuestNic): boolean =>
+    optionsText(named(network)?.options ?? {}) === optionsText(fallback?.options ?? {});
+  const spare = guest.nics.some(isSameAsFallback) ? undefined : fallback;
+  const [deviceOf, occupied] = [new Map<string, string>(), new Set<string>()];
+  for (const [name] of devicesOfType(profileDevices, 'nic')) devices[name] = { type: 'none' };
+  for (const [index, nic] of guest.nics.entries()) {
+    const target = named(nic.network) ?? (nic.network === unnamed ? spare : undefined);
+    const omit = (why: string): void => report.add([...nic.from, ...(nic.vlan?.from ?? [])], 'omitted', why);
+    if (target === undefined) {
+      omit(`The NIC has no network here. Choose one with --network ${quote(`${nic.network}=NETWORK`)}`);
+      continue;
+    }
+    const place = target.takesOneNic && (nic.vlan === undefined || !target.hasVlans) ? optionsText(target.options) : undefined;
+    if (place !== undefined && occupied.has(place)) {
+      omit(`A second NIC with ${place} needs dns.mode=none on that network`);
+      continue;
+    }
+    if (place !== undefined) occupied.add(place);
+    const device = `eth${String(index).padStart(guest.nics.length > 10 ? 2 : 1, '0')}`;
+    mapNic(mapping, nic, device, target, target === spare && named(nic.network) === undefined);
+    deviceOf.set(nic.id, device);
+  }
+  return deviceOf;
+}
+
+function mapNic(mapping: Mapping, nic: GuestNic, device: string, target: NicTarget, isFallback: boolean): void {
+  const { report, config, devices } = mapping;
+  const { hwaddr, vlan, model, name } = nic;
+  const isEmulated = model !== 'virtio' && model !== 'veth';
+  const options = {
+    ...target.options,
+    ...(name !== undefined && { name }),
+    ...(isEmulated && { 'io.bus': 'e1000e' }),
+    ...(vlan !== undefined && target.hasVlans && { vlan: String(vlan.value) }),
+    ...(nic.isDisconnected && { connected: 'false' }),
+  };
+  devices[device] = { type: 'nic', ...options };
+  const key = `volatile.${device}.hwaddr`;
+  const isTaken = hwaddr !== undefined && mapping.isTaken(key, hwaddr);
+  // As a volatile key, so that a copy gets its own address.
+  if (hwaddr !== undefined && !isTaken) config[key] = hwaddr;
+  const address =
+    config[key] === undefined ? `a new MAC address${isTaken ? ', because an instance already has this one' : ''}` : `MAC ${config[key]}`;
+  const advice = isFallback ? `. The network is that of the profile; --network ${quote(`${nic.network}=NETWORK`)} chooses one` : '';
+  const isSame = !isTaken && !isFallback && (!isEmulated || model === 'e1000e');
+  const from = [...nic.from, ...(target.hasVlans ? (vlan?.from ?? []) : [])];
+  report.add(from, isSame ? 'mapped' : 'changed', `The NIC ${device}: ${optionsText(options)}, ${address}${advice}`);
+  if (vlan !== undefined && !target.hasVlans) report.add(vlan.from, 'omitted', `The network of ${device} has no VLANs`);
+}

@@ -1,0 +1,61 @@
+/** The vzdump archive of a container: one tree, with the mount points in their places. Owners are those inside the container. */
+import { chmod, lstat, mkdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { invalid } from '@incus/base/fault.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { ArchivePolicy, normalName } from '../archive/archive-policy.js';
+import { openContent } from '../archive/archive-stream.js';
+import type { TarEntry } from '../archive/tar-format.js';
+import type { Staging } from '../foreign/staging.js';
+import { unpackArchive } from '../packing/image-unpack.js';
+import type { GuestDisk } from '../parsers/guest.js';
+import type { GuestContent } from './guest-content.js';
+import { CONTAINER_CONFIG, CONTAINER_FIREWALL } from './guest-source.js';
+
+const LIMITS = { bytesMax: 16 * 1024 ** 4, entriesMax: 50_000_000 };
+
+/** As the names of tar entries are: relative, and a character for each byte. */
+const treeOf = ({ path = '/' }: GuestDisk): string => Buffer.from(path.slice(1)).toString('latin1');
+
+/** Each volume takes one pass over the archive. */
+export const containerContent = (file: string, { options: { signal, onProgress } }: Staging): GuestContent => ({
+  sizes: new Map(),
+  needsEfi: false,
+  async write(disk, { directory, keepsNode }, { disks }) {
+    const isRoot = disk === disks[0];
+    const target = isRoot ? join(directory, 'rootfs') : directory;
+    if (isRoot) await mkdir(target).then(() => chmod(target, 0o755));
+    const { size } = await stat(file);
+    await unpackArchive(file, target, isRoot ? 'rootfs' : 'custom', new ArchivePolicy(LIMITS, keepsNode), {
+      open: openContent,
+      select: selectTree(treeOf(disk), disks.map(treeOf)),
+      onProgress: (read) => onProgress?.(`Unpacking ${disk.id}`, read / size),
+      ...(signal === undefined ? {} : { signal }),
+    });
+    if (
+      isRoot &&
+      (await ifPresent(lstat(join(target, 'etc')))) === undefined &&
+      (await ifPresent(lstat(join(target, 'bin')))) === undefined
+    )
+      throw invalid('The Proxmox backup has the configuration of a container, but not its files. Make a new backup');
+  },
+});
+
+/** The entries of one volume. It has the directories of the volumes that are mounted in it, but not their content. */
+function selectTree(tree: string, all: readonly string[]): (entry: TarEntry) => TarEntry | undefined {
+  const isBelow = (name: string, top: string): boolean => top === '' || name.startsWith(`${top}/`);
+  const inner = all.filter((other) => other !== tree && isBelow(other, tree));
+  const nameOf = (written: string): string | undefined => {
+    const name = normalName(written);
+    if (name === tree) return '';
+    if (!isBelow(name, tree) || inner.some((other) => isBelow(name, other))) return undefined;
+    return name === CONTAINER_CONFIG || name === CONTAINER_FIREWALL ? undefined : name.slice(tree === '' ? 0 : tree.length + 1);
+  };
+  return (entry) => {
+    const name = nameOf(entry.name);
+    if (name === undefined || entry.kind !== 'hardlink') return name === undefined ? undefined : { ...entry, name };
+    const linkName = nameOf(entry.linkName);
+    if (linkName === undefined) throw invalid(`The backup has a hard link between two volumes: ${JSON.stringify(name.slice(0, 200))}`);
+    return { ...entry, name, linkName };
+  };
+}

@@ -1,0 +1,28 @@
+import type { VolumeDisk } from '../../disk/disk-file.js';
+import type { KeepsNode } from '../archive/archive-policy.js';
+import type { GuestDisk } from '../parsers/guest.js';
+
+/** A new, empty volume. */
+export interface NewVolume {
+  readonly directory: string;
+  readonly disk: VolumeDisk;
+  readonly keepsNode?: KeepsNode | undefined;
+}
+
+/** The parts of a guest that its instance gets. */
+export interface WantedContent {
+  /** The root disk is first. */
+  readonly disks: readonly GuestDisk[];
+  /** Of the instance's TPM. */
+  readonly tpmDevice?: string | undefined;
+}
+
+/** The data of one guest. */
+export interface GuestContent {
+  /** By the ID of the disk: the sizes that only the files know. */
+  readonly sizes: ReadonlyMap<string, number>;
+  /** The disk that boots has an EFI partition, and no code for a BIOS. */
+  readonly needsEfi: boolean;
+  /** Fills the volume of one of `wanted.disks`. The root disk comes last. */
+  write(disk: GuestDisk, to: NewVolume, wanted: WantedContent): Promise<void>;
+}

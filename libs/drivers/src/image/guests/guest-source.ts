@@ -1,0 +1,92 @@
+/** Recognises the VMs and containers of other hypervisors in an uploaded file, and reads their description. */
+import { invalid } from '@incus/base/fault.js';
+import { normalName } from '../archive/archive-policy.js';
+import { openContent } from '../archive/archive-stream.js';
+import { ByteSource } from '../archive/byte-source.js';
+import { corruptionOf } from '../archive/corrupt-archive.js';
+import { TarReader } from '../archive/tar-reader.js';
+import { hasAt, SECTOR_BYTES } from '../disks/disk-format.js';
+import { beginsTar, VMA_SIGNATURE } from '../foreign/foreign-file.js';
+import { requireInside } from '../foreign/ova.js';
+import type { Guest } from '../parsers/guest.js';
+import { DESCRIPTION_BYTES_MAX } from '../parsers/items.js';
+import { type DescriptionFormat, parseGuests } from '../parsers/run-parser.js';
+
+export interface GuestSource {
+  readonly file: string;
+  /** `files`: a tar archive with an `.ovf` or `.vmx` file. `description`: such a file alone, or a Proxmox configuration. */
+  readonly kind: 'vma' | 'container' | 'files' | 'description';
+  /** Of `files`: the name of the description in the archive. */
+  readonly descriptionName?: string;
+  readonly guests: readonly Guest[];
+}
+
+export const CONTAINER_CONFIG = 'etc/vzdump/pct.conf';
+export const CONTAINER_FIREWALL = 'etc/vzdump/pct.fw';
+export const isDescriptionName = (name: string): boolean => /^([^/]+\/)?(?!\._)[^/]+\.(ovf|vmx)$/i.test(name);
+
+const HEAD_BYTES = 16 * SECTOR_BYTES;
+
+type Found = Omit<GuestSource, 'file'>;
+
+/** Reads only as far as the description. @returns Undefined: it has none, like a backup of Incus. @throws Fault `invalid` */
+export async function readGuestSource(file: string, signal: AbortSignal): Promise<GuestSource | undefined> {
+  const content = await openContent(file);
+  const stop = (): void => content.close();
+  signal.addEventListener('abort', stop, { once: true });
+  try {
+    const found = await find(new ByteSource(content.tar), signal);
+    for (const { file: name } of found?.guests.flatMap(({ disks }) => disks) ?? []) if (name !== undefined) requireInside(name);
+    return found && { ...found, file };
+  } catch (error) {
+    signal.throwIfAborted();
+    // The reader of backups reports what is wrong with an archive.
+    if (corruptionOf(error) !== undefined) return undefined;
+    throw error;
+  } finally {
+    signal.removeEventListener('abort', stop);
+    content.close();
+  }
+}
+
+async function find(source: ByteSource, signal: AbortSignal): Promise<Found | undefined> {
+  const head = await source.read(HEAD_BYTES);
+  const whole = async function* (): AsyncGenerator<Buffer> {
+    for (let chunk = head; chunk.length > 0; chunk = await source.readSome(Infinity)) yield chunk;
+  };
+  if (hasAt(head, 0, VMA_SIGNATURE)) return { kind: 'vma', guests: await parseGuests('vma', whole(), { signal }) };
+  if (beginsTar(head)) return findInTar(new TarReader(whole()), signal);
+  if (formatOfText(head) === undefined) return undefined;
+  const text = Buffer.concat([head, await source.read(DESCRIPTION_BYTES_MAX)]);
+  if (text.length > DESCRIPTION_BYTES_MAX) throw invalid('The description is larger than 2MiB');
+  return { kind: 'description', guests: await parseGuests(formatOfText(text) ?? 'ovf', text, { signal }) };
+}
+
+function formatOfText(data: Buffer): DescriptionFormat | undefined {
+  const text = data.toString(data[0] === 0xff ? 'utf16le' : 'utf8').trimStart();
+  if (text.includes('\0')) return undefined;
+  if (text.startsWith('<')) return /<(\w+:)?Envelope\b/.test(text) ? 'ovf' : undefined;
+  if (/^(\.encoding|config\.version|virtualhw\.version|memsize) *=/im.test(text)) return 'vmx';
+  if (/^rootfs: /m.test(text)) return 'proxmox-container';
+  return /^((ide|sata|scsi|virtio|efidisk|net)\d+|bios|smbios1|ostype|vmgenid): /m.test(text) ? 'proxmox-vm' : undefined;
+}
+
+async function findInTar(reader: TarReader, signal: AbortSignal): Promise<Found | undefined> {
+  // A root file system may have a file with any name.
+  let isTree = false;
+  for (let count = 0, entry = await reader.next(); entry !== undefined; count++, entry = await reader.next()) {
+    const name = Buffer.from(normalName(entry.name), 'latin1').toString();
+    if (name === 'backup/index.yaml' || (count === 0 && /^backup(\/|$)/.test(name))) return undefined;
+    isTree ||= /^(backup|bin|etc|rootfs|usr|var)(\/|$)/.test(name);
+    if (entry.kind !== 'file') continue;
+    if (name === CONTAINER_CONFIG) {
+      const text = await reader.readWhole(DESCRIPTION_BYTES_MAX, name);
+      const argument = String(normalName((await reader.next())?.name ?? '') === CONTAINER_FIREWALL);
+      return { kind: 'container', guests: await parseGuests('proxmox-container', text, { argument, signal }) };
+    }
+    if (isTree || !isDescriptionName(name)) continue;
+    const text = await reader.readWhole(DESCRIPTION_BYTES_MAX, name);
+    return { kind: 'files', descriptionName: name, guests: await parseGuests(/\.vmx$/i.test(name) ? 'vmx' : 'ovf', text, { signal }) };
+  }
+  return undefined;
+}

@@ -1,0 +1,122 @@
+/** Reads the configuration of a Proxmox VM, `qemu-server.conf`. */
+import type { Guest, GuestDisk, GuestNic } from './guest.js';
+import { BUILT_IN, count, Items, macOf, mebibytes, MEDIUM, NO_MEDIUM, nonEmpty, PASSTHROUGH } from './items.js';
+import { positive, type Settings, sourced, uuidOf } from './items.js';
+import { devicesOf, FIREWALL, isOn, optionsOf, readProxmoxSettings, sizeOf } from './proxmox-settings.js';
+
+const BUSES = ['ide', 'scsi', 'virtio', 'sata'] as const;
+const NIC_MODELS = /^(virtio|e1000.*|i825\w+|ne2k_\w+|pcnet|rtl8139|vmxnet3)$/;
+const CLOUD_INIT = 'The cloud-init drive is not imported. Set the cloud-init.* keys and add a disk with source=cloud-init:config';
+const NOT_IN_BACKUP = 'The backup does not contain this disk. Import it with "incus storage volume import"';
+
+/** What a VMA archive has besides the configuration. */
+export interface BackupContent {
+  /** Sizes by name, such as `drive-scsi0`. */
+  readonly devices: ReadonlyMap<string, number>;
+  readonly otherFiles: readonly string[];
+}
+
+/** @param backup Undefined: the configuration alone, whose disks are taken to be in a backup. @throws Fault `invalid` */
+export function readProxmoxVm(text: string, backup?: BackupContent): Guest {
+  const items = new Items();
+  const { settings, common } = readProxmoxSettings(text, items);
+  const stored = (key: string, device = `drive-${key}`): string | undefined =>
+    optionsOf(settings, key).length > 0 && (backup?.devices.has(device) ?? true) ? device : undefined;
+  const [variables, tpmState] = [stored('efidisk0'), stored('tpmstate0', 'drive-tpmstate0-backup')];
+  const [disks, nics] = [disksOf(settings, backup), nicsOf(settings)];
+  const known = new Set([variables, tpmState, ...disks.map(({ file }) => file)]);
+  for (const [file, bytes] of backup?.devices ?? []) {
+    if (known.has(file)) continue;
+    const from = [items.add('archive', 'device', file)];
+    if (file === 'vmstate') items.omit(from, 'Saved memory is not imported');
+    else if (!file.startsWith('drive-') || settings.text(`${file.slice('drive-'.length)}.file`).includes('cloudinit'))
+      items.omit(from, CLOUD_INIT);
+    else disks.push({ id: file, from, bus: 'sata', bytes, file });
+  }
+  for (const name of backup?.otherFiles ?? [])
+    items.omit([items.add('archive', 'file', name)], name.endsWith('.fw') ? FIREWALL : 'Unknown file');
+  items.omit(settings.matching(/^(hostpci|usb)\d+$/), PASSTHROUGH);
+  items.omit(settings.matching(/^(ci\w+|ipconfig\d+|sshkeys|nameserver|searchdomain)$/), CLOUD_INIT);
+  items.omit(settings.matching(/^net\d+\.firewall$/), FIREWALL);
+  items.omit(settings.from('agent'), 'Incus does not use the QEMU guest agent. Install incus-agent');
+  items.omit(settings.from('cpu', 'machine'), 'The VM gets the CPU of the host and a Q35 chipset. Names of NICs in the guest may change');
+  items.skip(settings.matching(/^(scsihw|vga|tablet|serial0)$/), BUILT_IN);
+  const isEfi = settings.text('bios') === 'ovmf';
+  const hasTpm2 = settings.text('tpmstate0.version') === 'v2.0';
+  if (!hasTpm2) items.omit(optionsOf(settings, 'tpmstate0'), 'Only TPM 2.0 is supported. Have the recovery key of an encrypted disk ready');
+  const number = (key: string): number => count(settings.text(key)) ?? 1;
+  const cpus = count(settings.text('vcpus')) ?? positive(number('sockets') * number('cores'));
+  return items.complete({
+    format: 'proxmox',
+    type: 'virtual-machine',
+    ...common,
+    name: settings.read('name', nonEmpty),
+    architecture: settings.read('arch', nonEmpty),
+    isWindows: settings.read('ostype', (type) => type.startsWith('w')),
+    cpus: sourced(cpus, settings.from('sockets', 'cores', 'vcpus')),
+    memoryBytes: settings.read('memory.current', mebibytes) ?? { value: 512 * 1024 ** 2, from: [] },
+    firmware: {
+      value: isEfi ? (isOn(settings.text('efidisk0.pre-enrolled-keys')) ? 'secure-boot' : 'efi') : 'bios',
+      from: settings.from('bios', ...(isEfi ? ['efidisk0.pre-enrolled-keys'] : [])),
+    },
+    uefiVariables: sourced(isEfi ? variables : undefined, optionsOf(settings, 'efidisk0')),
+    tpm: hasTpm2 ? { value: tpmState ?? '', from: optionsOf(settings, 'tpmstate0') } : undefined,
+    uuid: settings.read('smbios1.uuid', uuidOf),
+    disks,
+    nics,
+    bootOrder: bootOrderOf(settings, disks, nics),
+  });
+}
+
+function disksOf(settings: Settings, backup: BackupContent | undefined): GuestDisk[] {
+  const { items } = settings;
+  const scsi = settings.text('scsihw').startsWith('virtio-scsi') ? 'virtio-scsi' : 'scsi';
+  return BUSES.flatMap((kind) =>
+    devicesOf(settings, new RegExp(`^${kind}\\d+$`)).flatMap((id): GuestDisk[] => {
+      const [volume, file, all] = [settings.text(`${id}.file`) || settings.text(`${id}.volume`), `drive-${id}`, optionsOf(settings, id)];
+      const isExcluded = settings.text(`${id}.backup`) !== '' && !isOn(settings.text(`${id}.backup`));
+      if (volume.includes('cloudinit')) items.omit(all, CLOUD_INIT);
+      else if (settings.text(`${id}.media`) === 'cdrom')
+        items[volume === 'none' ? 'skip' : 'omit'](all, volume === 'none' ? NO_MEDIUM : MEDIUM);
+      else if (backup === undefined ? isExcluded : !backup.devices.has(file)) items.omit(all, NOT_IN_BACKUP);
+      else {
+        const from = settings.from(...['file', 'volume', 'size', 'format', 'media', 'backup'].map((option) => `${id}.${option}`));
+        const bus = kind === 'scsi' ? scsi : kind === 'virtio' ? 'virtio-blk' : kind;
+        items.skip(settings.from(`${id}.discard`), 'Discards always reach the pool');
+        return [{ id, from, bus, file, bytes: backup?.devices.get(file) ?? sizeOf(settings.text(`${id}.size`)) }];
+      }
+      return [];
+    }),
+  );
+}
+
+/** The model is usually the name of the option that has the address: `virtio=BC:24:11:00:00:01`. */
+function nicsOf(settings: Settings): GuestNic[] {
+  return devicesOf(settings, /^net\d+$/).map((id) => {
+    const options = settings.keys.filter((key) => key.startsWith(`${id}.`)).map((key) => key.slice(id.length + 1));
+    const named = options.find((option) => NIC_MODELS.test(option));
+    const address = settings.read(`${id}.${named ?? 'macaddr'}`, macOf);
+    return {
+      id,
+      from: [...(address?.from ?? []), ...settings.from(`${id}.model`, `${id}.bridge`, `${id}.link_down`)],
+      model: named ?? settings.text(`${id}.model`),
+      network: settings.text(`${id}.bridge`),
+      hwaddr: address?.value,
+      vlan: settings.read(`${id}.tag`, count),
+      isDisconnected: isOn(settings.text(`${id}.link_down`)),
+    };
+  });
+}
+
+/** The legacy form has a letter for each kind: `c` is `bootdisk`, and `n` the NICs. */
+function bootOrderOf(settings: Settings, disks: readonly GuestDisk[], nics: readonly GuestNic[]): Guest['bootOrder'] {
+  const from = settings.from('boot.order', 'boot.legacy', 'bootdisk');
+  const ofLetter: Readonly<Record<string, readonly string[]>> = {
+    c: [settings.text('bootdisk') || (disks[0]?.id ?? '')],
+    n: nics.map(({ id }) => id),
+  };
+  const legacy = (settings.text('boot.legacy') || 'cdn').split('').flatMap((letter) => ofLetter[letter] ?? []);
+  const order = settings.text('boot.order') === '' ? legacy : settings.text('boot.order').split(';');
+  const known = [...new Set(order)].filter((id) => [...disks, ...nics].some((device) => device.id === id));
+  return sourced(from.length === 0 ? undefined : known, from);
+}

@@ -1,0 +1,41 @@
+import type { ImportItem, ImportOutcome } from '@incus/api/instances/instance-import.js';
+import type { Guest } from './guest.js';
+
+/** Says what became of each item of a guest. Items that nobody has mentioned are reported as omitted. */
+export class Report {
+  private readonly rows: ImportItem[] = [];
+  private readonly mentioned = new Set<number>();
+
+  constructor(private readonly guest: Pick<Guest, 'items' | 'remarks'>) {}
+
+  /** @param subject Shown if the source has no item for it, as for a default. */
+  add(from: readonly number[], outcome: ImportOutcome, result: string, subject = 'The default of the source'): void {
+    for (const index of from) this.mentioned.add(index);
+    this.rows.push({ source: this.describe(from).join('\n') || subject, outcome, result });
+  }
+
+  finish(): ImportItem[] {
+    const rest: ImportItem[] = [];
+    const mentioned = new Set(this.mentioned);
+    const everything = { from: [...this.guest.items.keys()], outcome: 'omitted', text: 'Not imported' } as const;
+    for (const { from, outcome, text } of [...this.guest.remarks, everything]) {
+      const left = from.filter((index) => !mentioned.has(index));
+      for (const index of left) mentioned.add(index);
+      const lines = this.describe(left);
+      const sources = outcome === 'unneeded' && lines.length > 0 ? [lines.join('\n')] : lines;
+      for (const source of sources) rest.push({ source, outcome, result: text });
+    }
+    const withOutcome = (wanted: ImportOutcome): ImportItem[] => rest.filter(({ outcome }) => outcome === wanted);
+    return [...this.rows, ...withOutcome('omitted'), ...withOutcome('unneeded')];
+  }
+
+  /** One line for each group. */
+  private describe(from: readonly number[]): string[] {
+    const groups = new Map<string, string[]>();
+    for (const { group, name, value } of [...new Set(from)].flatMap((index) => this.guest.items[index] ?? [])) {
+      if (!groups.has(group)) groups.set(group, []);
+      groups.get(group)?.push([name, value].filter(Boolean).join('='));
+    }
+    return [...groups].map(([group, fields]) => [group, fields.filter(Boolean).join(', ')].filter(Boolean).join(': '));
+  }
+}

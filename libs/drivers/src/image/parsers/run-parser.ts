@@ -1,0 +1,168 @@
+/** Runs the parsers of this directory in a sandbox (decision 70), and checks their answers. */
+import { existsSync } from 'node:fs';
+import { chown, lstat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { z } from 'zod';
+import { Fault, invalid } from '@incus/base/fault.js';
+import { type RunningProcess, start, startReader } from '../../host/programs/process.js';
+import { writeTo } from '../archive/archive-stream.js';
+import { type Guest, GuestSchema } from './guest.js';
+import type { Command } from './main.js';
+import { EXTENT_TYPES, type VmdkDescriptor } from './vmdk-descriptor.js';
+
+const PARSE_MS = 120_000;
+const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
+const SAID_LENGTH_MAX = 2000;
+
+type Input = Buffer | AsyncIterable<Buffer>;
+export type DescriptionFormat = 'ovf' | 'vmx' | 'proxmox-vm' | 'proxmox-container' | 'vma';
+
+const size = z.int().nonnegative();
+const AnswerSchema = z.object({
+  written: z.array(z.tuple([z.string(), size])).optional(),
+  refused: z.string().optional(),
+  result: z.unknown().optional(),
+});
+const VmdkSchema: z.ZodType<VmdkDescriptor> = z.object({
+  id: size,
+  parent: z.object({ file: z.string(), id: size }).optional(),
+  extents: z.array(z.object({ type: z.enum(EXTENT_TYPES), sectors: size, file: z.string(), offset: size })),
+});
+
+interface RunOptions {
+  readonly argument?: string;
+  readonly signal?: AbortSignal | undefined;
+  readonly owns?: readonly string[];
+  readonly onWritten?: (device: string, bytes: number) => void;
+}
+
+/** @throws Fault `invalid` */
+export async function parseGuests(
+  format: DescriptionFormat,
+  input: Input,
+  options: Pick<RunOptions, 'argument' | 'signal'>,
+): Promise<Guest[]> {
+  return z
+    .array(GuestSchema)
+    .min(1)
+    .parse(await feed(format, input, { ...options, signal: withDeadline(options.signal) }));
+}
+
+/** @throws Fault `invalid` with a reason that follows the name of the disk */
+export const parseVmdk = async (descriptor: Buffer, signal?: AbortSignal): Promise<VmdkDescriptor> =>
+  VmdkSchema.parse(await feed('vmdk', descriptor, { signal: withDeadline(signal) }));
+
+/** @returns Undefined: the TPM has never run. @throws Fault `invalid` */
+export async function parseTpmState(store: Buffer, signal?: AbortSignal): Promise<Buffer | undefined> {
+  const state = z
+    .string()
+    .nullable()
+    .parse(await feed('tpm-state', store, { signal: withDeadline(signal) }));
+  return state === null ? undefined : Buffer.from(state, 'base64');
+}
+
+/** @param disk A raw disk. @returns The path of a boot loader that the firmware would not find by itself */
+export async function efiLoaderOf(disk: string, architecture: string): Promise<string | undefined> {
+  const { argv, reads } = commandLine('efi-loader', architecture === 'aarch64' ? 'aa64' : 'x64');
+  const path = await answerOf(await startReader(argv, disk, { reads }), { signal: withDeadline() });
+  return (
+    z
+      .string()
+      .regex(/^\\EFI\\[\w .\\-]+$/)
+      .nullable()
+      .parse(path) ?? undefined
+  );
+}
+
+/** @param targets By device: files or block devices that read as zeros. @throws Fault `invalid` for a damaged archive */
+export async function extractVma(
+  archive: Input,
+  targets: ReadonlyMap<string, string>,
+  options: Pick<RunOptions, 'signal' | 'onWritten'>,
+): Promise<void> {
+  const owners = await Promise.all([...targets.values()].map(async (path) => ({ path, owner: await lstat(path) })));
+  try {
+    await feed('extract-vma', archive, { ...options, argument: JSON.stringify([...targets]), owns: [...targets.values()] });
+  } finally {
+    for (const { path, owner } of owners) await chown(path, owner.uid, owner.gid);
+  }
+}
+
+const withDeadline = (signal?: AbortSignal): AbortSignal => AbortSignal.any([AbortSignal.timeout(PARSE_MS), ...(signal ? [signal] : [])]);
+
+/** The bundle beside the daemon's, or the compiler's output with the checkout around it. */
+function commandLine(command: Command, argument: string): { readonly argv: [string, ...string[]]; readonly reads: string[] } {
+  const bundle = fileURLToPath(new URL('./incusd-parsers.cjs', import.meta.url));
+  const root = fileURLToPath(new URL('../../../../..', import.meta.url));
+  const [script, needs] = existsSync(bundle) ? [bundle, bundle] : [join(root, 'libs/drivers/dist/image/parsers/main.js'), root];
+  return { argv: [process.execPath, '--max-old-space-size=512', script, command, argument], reads: [needs] };
+}
+
+async function feed(command: Command, input: Input, options: RunOptions): Promise<unknown> {
+  const { argv, reads } = commandLine(command, options.argument ?? '');
+  const program = await start(argv, { env: {}, confinement: { user: 'reader', reads, owns: options.owns ?? [] } });
+  let inputFailure: unknown;
+  const send = async (): Promise<void> => {
+    for await (const chunk of Buffer.isBuffer(input) ? [input] : input) {
+      // A parser that has its answer reads no further.
+      const isTaken = await writeTo(program.stdin, [chunk]).then(
+        () => true,
+        () => false,
+      );
+      if (!isTaken) return;
+    }
+  };
+  const sent = send()
+    .catch((error: unknown) => void (inputFailure = error))
+    .finally(() => program.stdin.end());
+  try {
+    const result = await answerOf(program, options);
+    await sent;
+    // The description is at the beginning, and what follows may be missing.
+    if (inputFailure !== undefined && command === 'extract-vma') throw inputFailure as Error;
+    return result;
+  } catch (error) {
+    throw inputFailure ?? error;
+  }
+}
+
+async function answerOf(program: Omit<RunningProcess, 'stdin'>, { signal, onWritten }: RunOptions): Promise<unknown> {
+  let said = '';
+  program.stderr.on('data', (chunk: Buffer) => (said = `${said}${chunk.toString()}`.slice(0, SAID_LENGTH_MAX)));
+  const stop = (): void => program.kill('SIGKILL');
+  signal?.addEventListener('abort', stop, { once: true });
+  try {
+    signal?.throwIfAborted();
+    let last: z.infer<typeof AnswerSchema> = {};
+    for await (const line of linesOf(program.stdout)) {
+      last = AnswerSchema.parse(JSON.parse(line));
+      for (const [device, bytes] of last.written ?? []) onWritten?.(device, bytes);
+    }
+    const status = await program.exited;
+    signal?.throwIfAborted();
+    if (last.refused !== undefined) throw invalid(last.refused);
+    if (status === 0 && last.result !== undefined) return last.result;
+    if (/ENOSPC|EDQUOT/.test(said)) throw new Fault('internal', 'Failed to write a disk: run out of disk space', { said });
+    throw new Fault('internal', `Failed to read the file: ${said.trim() || `the parser ended with status ${status}`}`);
+  } catch (error) {
+    stop();
+    program.stdout.destroy();
+    await program.exited;
+    throw error;
+  } finally {
+    signal?.removeEventListener('abort', stop);
+  }
+}
+
+async function* linesOf(output: AsyncIterable<Buffer>): AsyncGenerator<string> {
+  let [pending, bytes] = [[] as Buffer[], 0];
+  for await (let chunk of output) {
+    for (let end = chunk.indexOf('\n'); end >= 0; end = chunk.indexOf('\n')) {
+      yield Buffer.concat([...pending, chunk.subarray(0, end)]).toString();
+      [pending, bytes, chunk] = [[], 0, chunk.subarray(end + 1)];
+    }
+    pending.push(chunk);
+    if ((bytes += chunk.length) > ANSWER_BYTES_MAX) throw invalid('The description has too many items');
+  }
+}
