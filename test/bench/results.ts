@@ -24,6 +24,7 @@ export function writeResult(
     | 'mesh'
     | 'oci'
     | 'stacks'
+    | 'imports'
     | 'tenants'
     | 'console'
     | 'ceph',

@@ -111,6 +111,7 @@ const STEPS = {
   'Debian VM image'() {
     make('test/fixtures/images/debian-machine.mjs');
     make('test/fixtures/images/debian-cloud.mjs');
+    make('test/fixtures/images/debian-without-virtio.mjs');
   },
   'Docker image'() {
     make('test/fixtures/images/debian-docker.mjs');

@@ -125,6 +125,7 @@ export const SUITES = [
   forRelease('cluster', 'cluster-runbooks. etcd- placement. rebalance.', CLUSTER, daemon('instances/placement/')),
   forRelease('console', 'console-', CONSOLE),
   forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings.', INSTANCES, STORAGE),
+  forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
   forRelease('networks', 'bridge-projects. host-repair. network-extensions. ovn-', NETWORKS, daemon('host-state/')),
   slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('apply/')], 'released daemon'),

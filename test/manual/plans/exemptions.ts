@@ -12,6 +12,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
     reason: 'Needs Docker Hub. test/system/application-containers.test.ts runs such commands with a registry of its own',
   },
   { page: 'docs/instances/stacks.md', commands: /^incus /, reason: 'Needs a registry. test/release/stacks.test.ts runs such commands' },
+  ...['docs/start/moving-from-proxmox.md', 'docs/start/moving-from-vmware.md'].map((page) => ({
+    page,
+    commands: /^(incus|ssh) /,
+    reason: 'Needs the files of a different hypervisor. test/release/guest-import.test.ts generates them, and runs such commands',
+  })),
   {
     page: 'docs/protection/high-availability.md',
     commands: /apt-get install/,

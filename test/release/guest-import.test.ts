@@ -1,0 +1,272 @@
+/** `incus import` of the guests of other hypervisors, with small disks. `guest-import-boot.test.ts` boots a real system. */
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { statSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { TestDaemon } from '../fixtures/daemon.js';
+import { converted, ovfText, packOva, rawDisk } from '../fixtures/images/foreign-disks.js';
+import { vmxDisk, vmxText, writeVma } from '../fixtures/images/foreign-guests.js';
+import { busyboxImage } from '../fixtures/images/images.js';
+import { machineFiles } from '../fixtures/machine.js';
+import { SLOW_POLL_MS, until } from '../fixtures/until.js';
+
+jest.setTimeout(300_000);
+
+const top = mkdtempSync(join(tmpdir(), 'incus-ts-guests-'));
+const MAC = 'bc:24:11:00:00:01';
+const OURS = { client: 'ours', timeoutMs: 120_000 } as const;
+let daemon: TestDaemon;
+
+const ok = (...args: string[]): string => daemon.ok(args, OURS);
+const newFolder = (): string => mkdtempSync(join(top, 'vm-'));
+const sh = (cwd: string, script: string): void => void execFileSync('sh', ['-euc', script], { cwd });
+const instanceOf = (name: string): Instance => JSON.parse(ok('query', `/1.0/instances/${name}`)) as Instance;
+const inPool = (...parts: string[]): string => join(daemon.dir, 'storage-pools/default', ...parts);
+const rootOf = (name: string): string => inPool('virtual-machines', name, 'root.img');
+const volumeOf = (name: string): string => inPool('custom', `default_${name}`, 'root.img');
+const expectSame = (disk: string, raw: string): void => expect(readFileSync(disk).equals(readFileSync(raw))).toBe(true);
+
+/** The import fails with this message, and leaves no instance, volume or file. */
+function expectRefusal(args: readonly string[], message: string | RegExp): void {
+  const { status, stderr } = daemon.incus(['import', ...args], OURS);
+  expect([status, stderr]).toEqual([1, expect.stringMatching(message)]);
+  expect(ok('list', '--all-projects', '-f', 'csv') + ok('storage', 'volume', 'list', 'default', '--all-projects', '-f', 'csv')).toBe('');
+  const places = [inPool('virtual-machines'), inPool('containers'), inPool('custom'), join(daemon.dir, 'backups')];
+  const left = places.filter(existsSync).flatMap((place) => readdirSync(place, { recursive: true, withFileTypes: true }));
+  expect(left.filter((entry) => entry.isFile())).toEqual([]);
+}
+
+beforeAll(async () => {
+  process.env['INCUS_AGENT_PATH'] = machineFiles().agents;
+  daemon = await TestDaemon.start({ name: 'guest-import' });
+  ok('storage', 'create', 'default', 'dir');
+  for (const name of ['br0', 'dmz']) ok('network', 'create', name, 'ipv4.address=none', 'ipv6.address=none');
+  ok('profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=default');
+  ok('profile', 'device', 'add', 'default', 'eth0', 'nic', 'network=br0');
+});
+
+afterEach(() => {
+  const names = ok('list', '-f', 'csv', '-c', 'n').split('\n').filter(Boolean);
+  if (names.length > 0) ok('delete', '--force', ...names);
+});
+
+afterAll(async () => {
+  await daemon.dispose();
+  rmSync(top, { recursive: true, force: true });
+});
+
+const CONFIG = `#The shop
+name: shop
+boot: order=scsi1;net0
+memory: 128
+net0: virtio=${MAC},bridge=vmbr0,tag=20
+net1: e1000=bc:24:11:00:00:02,bridge=vmbr1
+scsi0: local:vm-100-disk-0,size=4M
+scsi1: local:vm-100-disk-1,size=4M
+scsihw: virtio-scsi-single
+smbios1: uuid=7b10d7af-b932-4c66-b2c3-3996152ec465
+`;
+
+function proxmoxVm(): { readonly folder: string; readonly vma: string; readonly data: string; readonly system: string } {
+  const folder = newFolder();
+  const [data, system] = [rawDisk(join(folder, 'data')), rawDisk(join(folder, 'system'))];
+  return { folder, data, system, vma: writeVma(join(folder, 'vm.vma'), CONFIG, { 'drive-scsi0': data, 'drive-scsi1': system }) };
+}
+
+test.each(['cat', 'zstd', 'gzip', 'lzop'])('a VMA archive through %s and standard input becomes the VM, with its holes', (program) => {
+  const { folder, data, system } = proxmoxVm();
+  sh(folder, `${program} <vm.vma >packed`);
+  const said = daemon.ok(['import', '-', '--network', 'vmbr0=br0', '--network', 'vmbr1=dmz'], {
+    ...OURS,
+    input: readFileSync(join(folder, 'packed')),
+  });
+  expect(said).toContain('io.bus=e1000e');
+  expect(instanceOf('shop')).toMatchObject({
+    description: 'The shop',
+    config: { 'limits.memory': '128MiB', 'volatile.eth0.hwaddr': MAC, 'volatile.uuid': '7b10d7af-b932-4c66-b2c3-3996152ec465' },
+    devices: {
+      root: { size: '4MiB', 'io.bus': 'virtio-scsi' },
+      disk2: { source: 'shop-disk2', dependent: 'true' },
+      eth0: { network: 'br0', vlan: '20' },
+      eth1: { network: 'dmz', 'io.bus': 'e1000e' },
+    },
+  });
+  expectSame(rootOf('shop'), system);
+  expectSame(volumeOf('shop-disk2'), data);
+  for (const disk of [rootOf('shop'), volumeOf('shop-disk2')]) {
+    expect(statSync(disk).uid).toBe(0);
+    expect(statSync(disk).blocks * 512).toBeLessThan(1024 ** 2);
+  }
+});
+
+test('a dry run needs only the beginning of an archive, and a second import gets its own identity', () => {
+  const { folder, vma } = proxmoxVm();
+  sh(folder, 'zstd <vm.vma | head -c 200000 >head');
+  expect(ok('import', join(folder, 'head'), '--dry-run')).toMatch(/The NIC has no network here/);
+  expect(ok('list', '-f', 'csv')).toBe('');
+  ok('import', vma, 'one');
+  expect(ok('import', vma, 'two', '-d', 'disk2,type=none')).toContain('A new UUID');
+  expect(instanceOf('two').config['volatile.eth0.hwaddr']).not.toBe(MAC);
+  expect(existsSync(volumeOf('two-disk2'))).toBe(false);
+});
+
+test('damaged archives, wrong networks and files of other kinds are refused, and leave nothing', () => {
+  const { folder, vma, system } = proxmoxVm();
+  sh(folder, 'head -c -5000 vm.vma >short; zstd <vm.vma | head -c -2 >short.zst; gzip <vm.vma | head -c -5000 >short.gz');
+  for (const name of ['short', 'short.zst', 'short.gz']) expectRefusal([join(folder, name)], /Proxmox backup \(VMA\) is cut short/);
+  expectRefusal([vma, '--network', 'lan=br0'], 'no NIC in the network "lan". Its networks: "vmbr0", "vmbr1"');
+  expectRefusal([vma, '--network', 'vmbr0=nowhere'], 'neither a network nor a bridge');
+  expectRefusal([vma, '-d', 'root,size=1MiB'], 'cannot become smaller');
+  expectRefusal([converted(system, 'disk.qcow2')], 'no description of a VM');
+  writeFileSync(join(folder, '100.conf'), CONFIG);
+  expectRefusal([join(folder, '100.conf')], 'Make a backup with vzdump');
+  expect(daemon.incus(['storage', 'volume', 'import', 'default', vma, 'v', '--type=disk'], OURS).stderr).toContain('Proxmox backup');
+});
+
+test('the limits and restrictions of a project hold', () => {
+  const { vma } = proxmoxVm();
+  ok('project', 'create', 'small', '-c', 'limits.memory=64MiB');
+  ok('profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=default', '--project', 'small');
+  expectRefusal([vma, '--project', 'small'], 'limits.memory');
+  expectRefusal([vma, '--project', 'small', '--dry-run'], 'limits.memory');
+  ok('project', 'set', 'small', 'limits.memory=', 'limits.disk=6MiB');
+  expectRefusal([vma, '--project', 'small'], 'limits.disk');
+  ok('project', 'set', 'small', 'limits.disk=', 'restricted=true', 'restricted.networks.access=br0');
+  expectRefusal([vma, '--project', 'small', '--network', 'vmbr1=dmz'], /not allowed|not found/i);
+  ok('import', vma, '--project', 'small', '--network', 'vmbr1=br0');
+  ok('delete', 'shop', '--project', 'small');
+  ok('project', 'delete', 'small');
+});
+
+test('the UEFI variables and the TPM state of a Proxmox VM are taken over', () => {
+  const folder = newFolder();
+  ok('create', 'donor', '--empty', '--vm', '-c', 'security.secureboot=false', '-c', 'initial.nvram-binary.EFI_GLOBAL_VARIABLE.Marker=AQID');
+  ok('query', '/1.0/instances/donor/nvram');
+  sh(
+    folder,
+    `cp -L ${inPool('virtual-machines/donor/qemu.nvram')} efi; truncate -s 4M efi tpm; swtpm_setup --tpm2 --tpmstate file://$PWD/tpm --createek --not-overwrite`,
+  );
+  const config = 'bios: ovmf\nefidisk0: local:a,efitype=4m\nsata0: local:b\ntpmstate0: local:c,version=v2.0\n';
+  const disks = {
+    'drive-efidisk0': join(folder, 'efi'),
+    'drive-sata0': rawDisk(join(folder, 'disk')),
+    'drive-tpmstate0-backup': join(folder, 'tpm'),
+  };
+  ok('import', writeVma(join(folder, 'vm.vma'), config, disks), 'win');
+  expect(ok('query', '/1.0/instances/win/nvram?recursion=2')).toContain('Marker');
+  const state = inPool('virtual-machines/win/tpm.tpm');
+  expect(readFileSync(join(folder, 'tpm')).includes(readFileSync(join(state, 'tpm2-00.permall')))).toBe(true);
+  // swtpm refuses a state that it cannot read.
+  ok('start', 'win');
+});
+
+test('a container gets its mount points as dependent volumes, with their owners, and runs', async () => {
+  const folder = newFolder();
+  const config = `hostname: wiki\nrootfs: local:a\nmp0: local:b,mp=/srv,backup=1\nmp1: local:c,mp=/srv/inner,backup=1\nnet0: name=eth0,bridge=vmbr0,hwaddr=${MAC}\nunprivileged: 1\n`;
+  mkdirSync(join(folder, 'etc/vzdump'), { recursive: true });
+  writeFileSync(join(folder, 'etc/vzdump/pct.conf'), config);
+  const { metadataPath } = await busyboxImage(folder);
+  sh(
+    folder,
+    `tar -xf ${metadataPath} rootfs; mkdir -p rootfs/srv/inner; echo a >rootfs/srv/a; ln rootfs/srv/a rootfs/srv/b; echo c >rootfs/srv/inner/c; chown -R 33:34 rootfs/srv
+    tar -cf - --numeric-owner ./etc/vzdump/pct.conf -C rootfs . | lzop >ct.tar.lzo`,
+  );
+  ok('import', join(folder, 'ct.tar.lzo'));
+  const listed = ['containers/wiki/rootfs/srv', 'custom/default_wiki-mp0', 'custom/default_wiki-mp0/inner', 'custom/default_wiki-mp1'];
+  expect(listed.map((path) => readdirSync(inPool(path)).sort())).toEqual([[], ['a', 'b', 'inner'], [], ['c']]);
+  ok('start', 'wiki');
+  const seen = ok(
+    'exec',
+    'wiki',
+    '--',
+    'sh',
+    '-c',
+    'stat -c %u:%g /srv /srv/inner/c /bin; cat /sys/class/net/eth0/address; ls /etc | grep -c vzdump; true',
+  );
+  expect(seen).toBe(`33:34\n33:34\n0:0\n${MAC}\n0\n`);
+});
+
+/** A flat disk with two snapshots, of which the first is split. @returns The directory, whose file `expected` is the disk */
+function vmxWithSnapshots(): string {
+  const folder = newFolder();
+  converted(rawDisk(join(folder, 'raw')), 'base.vmdk', '-O vmdk -o subformat=monolithicFlat');
+  sh(
+    folder,
+    `qemu-img create -q -f vmdk -o subformat=twoGbMaxExtentSparse -b base.vmdk -F vmdk one.vmdk; qemu-io -c 'write -qP 1 2M 128k' one.vmdk
+    qemu-img create -q -f vmdk -b one.vmdk -F vmdk 'two é.vmdk'; qemu-io -c 'write -qP 2 2112k 128k' 'two é.vmdk'; qemu-img convert 'two é.vmdk' expected`,
+  );
+  writeFileSync(join(folder, 'vm.vmx'), vmxText({ displayName: 'Old shop', ...vmxDisk('scsi0:0', 'two é.vmdk') }));
+  return folder;
+}
+
+test('a vmx directory gives the newest state of a chain of snapshots', () => {
+  const folder = vmxWithSnapshots();
+  ok('import', folder);
+  expectSame(rootOf('Old-shop'), join(folder, 'expected'));
+  expect(instanceOf('Old-shop').expanded_devices).toMatchObject({ root: { 'io.bus': 'sata' } });
+  expect(instanceOf('Old-shop').expanded_devices?.['eth0']?.['type']).not.toBe('nic');
+});
+
+test.each([
+  ['a missing extent', 'rm one-s001.vmdk', 'lacks its file "one-s001.vmdk"'],
+  ['a truncated sparse extent', 'truncate -s -4096 one-s001.vmdk', 'cut short: "one-s001.vmdk"'],
+  ['a truncated flat extent', 'truncate -s -512 base-flat.vmdk', 'cut short: "base-flat.vmdk"'],
+  ['a changed parent', 'sed -i s/^CID=.*/CID=1/ base.vmdk', 'parent "base.vmdk" has changed'],
+  ['an extent in the directory above', 'cp base-flat.vmdk ..; sed -i s,base-flat,../base-flat, base.vmdk', 'outside of the directory'],
+  ['a disk with an absolute path', 'sed -i "s,two é,$PWD/base," vm.vmx', 'outside of the directory'],
+  ['a link out of it', 'mv base-flat.vmdk ..; ln -s ../base-flat.vmdk', 'link out of the directory'],
+  ['a disk without its header', 'printf xxxx | dd of="two é.vmdk" conv=notrunc status=none', 'damaged, or in an unknown format'],
+])('a vmx directory with %s is refused', (_, damage, message) => {
+  const folder = vmxWithSnapshots();
+  sh(folder, damage);
+  expectRefusal([folder], message);
+});
+
+test('an OVF directory with two VMs gives both, or neither', () => {
+  const folder = newFolder();
+  const [web = '', db = ''] = ['web', 'db'].map((name) => rawDisk(join(folder, name)));
+  for (const raw of [web, db]) copyFileSync(converted(raw, 'stream.vmdk'), `${raw} disk.vmdk`);
+  const text = ovfText({ disks: ['web%20disk.vmdk', 'db disk.vmdk'] });
+  const system = (name: string, other: number): string =>
+    (/<VirtualSystem .*<\/VirtualSystem>/s.exec(text)?.[0] ?? '')
+      .replace('Shop &amp; stock', name)
+      .replace(new RegExp(`<Item>.*/vmdisk${other}<.*`), '');
+  writeFileSync(
+    join(folder, 'app.ovf'),
+    text.replace(
+      /<VirtualSystem .*<\/VirtualSystem>/s,
+      `<VirtualSystemCollection>${system('web', 1)}${system('db', 0)}</VirtualSystemCollection>`,
+    ),
+  );
+  ok('import', join(folder, 'app.ovf'), 'app');
+  expectSame(rootOf('app-web'), web);
+  expectSame(rootOf('app-db'), db);
+  ok('delete', 'app-web', 'app-db');
+  // Only the conversion notices damage in compressed data.
+  const damaged = readFileSync(`${db} disk.vmdk`);
+  writeFileSync(`${db} disk.vmdk`, damaged.fill(randomBytes(100), 200_000, 200_100));
+  expectRefusal([folder], 'Cannot import the disk "db disk.vmdk"');
+  writeFileSync(join(folder, 'app.mf'), `SHA1(web disk.vmdk)= ${'0'.repeat(40)}\n`);
+  expectRefusal([folder], 'The checksum of "web disk.vmdk" differs');
+});
+
+test('a VM boots by BIOS from the first of eight SATA disks, and refuses to change them while it runs', async () => {
+  const folder = newFolder();
+  const disk = join(folder, 'disk');
+  // mov dx,0x3f8; mov al,'#'; out dx,al three times; hlt in a loop.
+  writeFileSync(disk, Buffer.concat([Buffer.from('baf803b023eeeeeef4ebfd', 'hex')], 512).fill('55aa', 510, 512, 'hex'));
+  truncateSync(disk, 4 * 1024 ** 2);
+  converted(disk, 'stream.vmdk');
+  const ova = packOva(folder, { disks: ['stream.vmdk', 1, 1, 1, 1, 1, 1, 1], cpus: 1, memoryMib: 64, nics: { lan: MAC } });
+  ok('import', ova, 'old');
+  ok('start', 'old');
+  await until(() => ok('console', 'old', '--show-log').includes('###'), 120_000, 'the boot sector', 5 * SLOW_POLL_MS);
+  expect(daemon.incus(['config', 'device', 'remove', 'old', 'disk8'], OURS).stderr).toContain('SATA disk "disk8" cannot be');
+  ok('config', 'device', 'add', 'old', 'eth1', 'nic', 'network=dmz', 'io.bus=e1000e');
+  ok('stop', '--force', 'old');
+  ok('config', 'device', 'unset', 'old', 'disk8', 'io.bus');
+});
