@@ -270,6 +270,11 @@ export async function start(argv: readonly [string, ...string[]], options: Strea
   return { ...running(child, argv, options), ...streamsOf(child) };
 }
 
+interface ReaderOptions extends Pick<ProcessOptions, 'cwd' | 'prefix'>, Pick<Confinement, 'owns' | 'reads'> {
+  /** Without a sandbox it starts as root, opens its files, and changes its user itself. */
+  readonly dropsRoot?: boolean;
+}
+
 /**
  * A program that reads a file made by strangers, its standard input. It has no rights, files or network: a hole in it
  * gives away nothing but what it writes. What it writes is to be iterated over.
@@ -277,11 +282,11 @@ export async function start(argv: readonly [string, ...string[]], options: Strea
 export async function startReader(
   argv: readonly [string, ...string[]],
   inputPath: string,
-  { owns = [], reads = [], ...options }: Pick<ProcessOptions, 'cwd' | 'prefix'> & Pick<Confinement, 'owns' | 'reads'> = {},
+  { owns = [], reads = [], dropsRoot = false, ...options }: ReaderOptions = {},
 ): Promise<Omit<RunningProcess, 'stdin'>> {
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' };
   const confinement = { user: 'reader', owns, reads } as const;
-  const child = await launch(argv, { ...options, env, inputPath, confinement, asNobody: process.getuid?.() === 0 }, [1, 2]);
+  const child = await launch(argv, { ...options, env, inputPath, confinement, asNobody: process.getuid?.() === 0 && !dropsRoot }, [1, 2]);
   // Node drops what nobody has read yet when a program it forked ends; for a listener of this kind it is kept.
   child.stream(1).on('readable', () => undefined);
   return running(child, argv, {});

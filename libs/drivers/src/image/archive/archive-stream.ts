@@ -4,6 +4,7 @@ import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { invalid, messageOf } from '@incus/base/fault.js';
+import { findProgram } from '../../host/programs/find-program.js';
 import { NOBODY, startReader } from '../../host/programs/process.js';
 import { detectPacking, isLzo, knownPacking, readMagic } from './compression.js';
 import { corrupt } from './corrupt-archive.js';
@@ -48,10 +49,20 @@ export async function openArchive(file: string): Promise<ArchiveStream> {
   return throughProgram(packing.decompressor, file);
 }
 
+const LZOP = ['lzop', '-dc'] as const;
+
+/** The command that turns a file on its standard input into what {@link openContent} gives. Undefined: it is not compressed. */
+export async function decompressorOf(file: string): Promise<readonly string[] | undefined> {
+  const head = await readMagic(file);
+  if (isLzo(head)) return LZOP;
+  const packing = knownPacking(head);
+  return packing?.extension === '.tar.gz' && (await findProgram('igzip')) !== undefined ? ['igzip', '-dc'] : packing?.decompressor;
+}
+
 /** As {@link openArchive}, for a file with any content: decompressed if it is compressed, also with lzo. */
 export async function openContent(file: string): Promise<ArchiveStream> {
   const head = await readMagic(file);
-  if (isLzo(head)) return throughProgram(['lzop', '-dc'], file);
+  if (isLzo(head)) return throughProgram(LZOP, file);
   return knownPacking(head)?.decompressor === undefined ? plainTar(file) : openArchive(file);
 }
 
@@ -131,7 +142,7 @@ async function throughProgram(argv: readonly [string, ...string[]], file: string
 }
 
 /** How far a program has read its standard input, in bytes. */
-function inputPosition(pid: number): () => number {
+export function inputPosition(pid: number): () => number {
   let [bytes, askedAtMs] = [0, performance.now()];
   return () => {
     if (performance.now() - askedAtMs < POSITION_INTERVAL_MS) return bytes;

@@ -18,6 +18,14 @@ export class ByteSource {
     return this.take(length);
   }
 
+  /** Fills `target`. @returns Its filled part, which is shorter only when the stream ends */
+  async readInto(target: Buffer): Promise<Buffer> {
+    let filled = 0;
+    for (let copied = -1; copied !== 0 && filled < target.length; filled += copied)
+      copied = (await this.readSome(target.length - filled)).copy(target, filled);
+    return target.subarray(0, filled);
+  }
+
   /** Between 1 and `lengthMax` bytes, without copying; none at the end of the stream. */
   async readSome(lengthMax: number): Promise<Buffer> {
     while (this.pending.length === 0) {

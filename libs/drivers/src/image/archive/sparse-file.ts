@@ -13,10 +13,14 @@ export interface Block {
   readonly data: Buffer;
 }
 
-/** The next `bytes` of a source, or all of it, as blocks from the position `start` on. */
+/**
+ * The next `bytes` of a source, or all of it, as blocks from the position `start` on.
+ * Each is valid until the next: they share one buffer, which spares the daemon most garbage collections.
+ */
 export async function* blocksOf(source: ByteSource, start = 0, bytes = Infinity): AsyncGenerator<Block> {
+  const buffer = Buffer.allocUnsafe(Math.min(SPARSE_BLOCK_BYTES, bytes));
   for (let at = start; at < start + bytes; ) {
-    const data = await source.read(Math.min(SPARSE_BLOCK_BYTES, start + bytes - at));
+    const data = await source.readInto(buffer.subarray(0, Math.min(buffer.length, start + bytes - at)));
     if (data.length === 0) return;
     yield { at, data };
     at += data.length;

@@ -2,8 +2,6 @@ import { mkdir, open, rm, stat, symlink, truncate, writeFile } from 'node:fs/pro
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { copyDisk } from '../../disk/disk-content.js';
-import { openContent } from '../archive/archive-stream.js';
-import { corruptionOf } from '../archive/corrupt-archive.js';
 import { hasAt } from '../disks/disk-format.js';
 import type { Staging } from '../foreign/staging.js';
 import type { Guest, GuestDisk } from '../parsers/guest.js';
@@ -56,22 +54,12 @@ export class VmaContent implements GuestContent {
     }
     const targets = new Map(staged);
     if (first.file !== undefined) targets.set(first.file, await to.disk.renew(first.bytes ?? 0));
-    const [{ size }, content] = [await stat(this.file), await openContent(this.file)];
-    const chunks = async function* (): AsyncGenerator<Buffer> {
-      for await (const chunk of content.tar) {
-        onProgress?.('Unpacking', content.packedBytesRead() / size);
-        yield chunk;
-      }
-      await content.finish();
+    const { size } = await stat(this.file);
+    const onWritten = (device: string, bytes: number, readBytes: number): void => {
+      if (staged.has(device)) room?.take(bytes);
+      onProgress?.('Unpacking', readBytes / size);
     };
-    try {
-      await extractVma(chunks(), targets, { signal, onWritten: (device, bytes) => void (staged.has(device) && room?.take(bytes)) });
-    } catch (error) {
-      const said = corruptionOf(error);
-      throw said === undefined ? error : invalid(`The Proxmox backup (VMA) is cut short or damaged: ${said}. Copy it again`);
-    } finally {
-      content.close();
-    }
+    await extractVma(this.file, targets, { signal, onWritten });
     return staged;
   }
 

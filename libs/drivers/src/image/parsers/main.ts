@@ -12,16 +12,32 @@ import { readOvf } from './ovf.js';
 import { readProxmoxContainer } from './proxmox-container.js';
 import { readProxmoxVm } from './proxmox-vm.js';
 import { permanentTpmState } from './tpm-state.js';
-import { readVmaExtents, readVmaHeader } from './vma.js';
+import { readVmaExtents, readVmaHeader, type VmaSource } from './vma.js';
 import { readVmdkDescriptor } from './vmdk-descriptor.js';
 import { readVmx } from './vmx.js';
 
 const VM_CONFIG = 'qemu-server.conf';
+/** No fixed header of a VMA archive is longer. */
+const HEADER_BYTES = 12_288;
 
 const say = (message: object): Promise<void> =>
   new Promise((resolve) => process.stdout.write(`${JSON.stringify(message)}\n`, () => resolve()));
 const input = (): ByteSource => new ByteSource(process.stdin);
 const whole = (): Promise<Buffer> => input().read(Infinity);
+
+/** Reads a file or a pipe. The data of all extents shares one buffer. */
+class BlockingInput implements VmaSource {
+  private readonly shared = Buffer.allocUnsafe(4 * 1024 * 1024);
+  consumed = 0;
+
+  read(length: number): Promise<Buffer> {
+    const data = length > HEADER_BYTES && length <= this.shared.length ? this.shared : Buffer.allocUnsafe(length);
+    let filled = 0;
+    for (let got = -1; got !== 0 && filled < length; filled += got) got = readSync(0, data, filled, length - filled, null);
+    this.consumed += filled;
+    return Promise.resolve(data.subarray(0, filled));
+  }
+}
 
 /** Where the kernel has no sandbox, the process starts as root. */
 function dropPrivileges(): void {
@@ -41,7 +57,7 @@ async function describeVma(): Promise<Guest[]> {
 
 /** @param targets Descriptors by device. The other devices are only checked. */
 async function extractVma(targets: ReadonlyMap<string, number>): Promise<void> {
-  const source = input();
+  const source = new BlockingInput();
   for await (const pieces of readVmaExtents(source, await readVmaHeader(source))) {
     const written = new Map<string, number>();
     for (const { device, at, data } of pieces) {

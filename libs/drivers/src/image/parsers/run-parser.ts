@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { type RunningProcess, start, startReader } from '../../host/programs/process.js';
-import { writeTo } from '../archive/archive-stream.js';
+import { decompressorOf, inputPosition, writeTo } from '../archive/archive-stream.js';
 import { type Guest, GuestSchema } from './guest.js';
 import type { Command } from './main.js';
 import { EXTENT_TYPES, type VmdkDescriptor } from './vmdk-descriptor.js';
@@ -21,6 +21,8 @@ export type DescriptionFormat = 'ovf' | 'vmx' | 'proxmox-vm' | 'proxmox-containe
 const size = z.int().nonnegative();
 const AnswerSchema = z.object({
   written: z.array(z.tuple([z.string(), size])).optional(),
+  /** From the shell: the decompressor has failed. */
+  isDamaged: z.boolean().optional(),
   refused: z.string().optional(),
   result: z.unknown().optional(),
 });
@@ -33,16 +35,10 @@ const VmdkSchema: z.ZodType<VmdkDescriptor> = z.object({
 interface RunOptions {
   readonly argument?: string;
   readonly signal?: AbortSignal | undefined;
-  readonly owns?: readonly string[];
-  readonly onWritten?: (device: string, bytes: number) => void;
 }
 
 /** @throws Fault `invalid` */
-export async function parseGuests(
-  format: DescriptionFormat,
-  input: Input,
-  options: Pick<RunOptions, 'argument' | 'signal'>,
-): Promise<Guest[]> {
+export async function parseGuests(format: DescriptionFormat, input: Input, options: RunOptions): Promise<Guest[]> {
   return z
     .array(GuestSchema)
     .min(1)
@@ -65,7 +61,7 @@ export async function parseTpmState(store: Buffer, signal?: AbortSignal): Promis
 /** @param disk A raw disk. @returns The path of a boot loader that the firmware would not find by itself */
 export async function efiLoaderOf(disk: string, architecture: string): Promise<string | undefined> {
   const { argv, reads } = commandLine('efi-loader', architecture === 'aarch64' ? 'aa64' : 'x64');
-  const path = await answerOf(await startReader(argv, disk, { reads }), { signal: withDeadline() });
+  const path = await answerOf(await startReader(argv, disk, { reads, dropsRoot: true }), withDeadline());
   return (
     z
       .string()
@@ -75,15 +71,27 @@ export async function efiLoaderOf(disk: string, architecture: string): Promise<s
   );
 }
 
-/** @param targets By device: files or block devices that read as zeros. @throws Fault `invalid` for a damaged archive */
-export async function extractVma(
-  archive: Input,
-  targets: ReadonlyMap<string, string>,
-  options: Pick<RunOptions, 'signal' | 'onWritten'>,
-): Promise<void> {
-  const owners = await Promise.all([...targets.values()].map(async (path) => ({ path, owner: await lstat(path) })));
+export interface ExtractOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** May throw. @param readBytes Of the file, so far. */
+  readonly onWritten: (device: string, bytes: number, readBytes: number) => void;
+}
+
+/**
+ * The decompressor feeds the parser through a pipe, so the data does not pass the daemon.
+ * @param targets By device: files or block devices that read as zeros. @throws Fault `invalid` for a damaged archive
+ */
+export async function extractVma(file: string, targets: ReadonlyMap<string, string>, { signal, onWritten }: ExtractOptions): Promise<void> {
+  const { argv, reads } = commandLine('extract-vma', JSON.stringify([...targets]));
+  const decompressor = await decompressorOf(file);
+  const pipeline = `{ { ${decompressor?.join(' ') ?? ''} || echo '{"isDamaged":true}' >&3; } | "$@"; } 3>&1`;
+  const owns = [...targets.values()];
+  const owners = await Promise.all(owns.map(async (path) => ({ path, owner: await lstat(path) })));
   try {
-    await feed('extract-vma', archive, { ...options, argument: JSON.stringify([...targets]), owns: [...targets.values()] });
+    const command: typeof argv = decompressor === undefined ? argv : ['sh', '-c', pipeline, 'sh', ...argv];
+    const program = await startReader(command, file, { reads, owns, dropsRoot: true });
+    const position = inputPosition(program.pid);
+    await answerOf(program, signal, (device, bytes) => onWritten(device, bytes, position()));
   } finally {
     for (const { path, owner } of owners) await chown(path, owner.uid, owner.gid);
   }
@@ -101,7 +109,7 @@ function commandLine(command: Command, argument: string): { readonly argv: [stri
 
 async function feed(command: Command, input: Input, options: RunOptions): Promise<unknown> {
   const { argv, reads } = commandLine(command, options.argument ?? '');
-  const program = await start(argv, { env: {}, confinement: { user: 'reader', reads, owns: options.owns ?? [] } });
+  const program = await start(argv, { env: {}, confinement: { user: 'reader', reads } });
   let inputFailure: unknown;
   const send = async (): Promise<void> => {
     for await (const chunk of Buffer.isBuffer(input) ? [input] : input) {
@@ -117,17 +125,19 @@ async function feed(command: Command, input: Input, options: RunOptions): Promis
     .catch((error: unknown) => void (inputFailure = error))
     .finally(() => program.stdin.end());
   try {
-    const result = await answerOf(program, options);
+    const result = await answerOf(program, options.signal);
     await sent;
-    // The description is at the beginning, and what follows may be missing.
-    if (inputFailure !== undefined && command === 'extract-vma') throw inputFailure as Error;
     return result;
   } catch (error) {
     throw inputFailure ?? error;
   }
 }
 
-async function answerOf(program: Omit<RunningProcess, 'stdin'>, { signal, onWritten }: RunOptions): Promise<unknown> {
+async function answerOf(
+  program: Omit<RunningProcess, 'stdin'>,
+  signal: AbortSignal | undefined,
+  onWritten?: (device: string, bytes: number) => void,
+): Promise<unknown> {
   let said = '';
   program.stderr.on('data', (chunk: Buffer) => (said = `${said}${chunk.toString()}`.slice(0, SAID_LENGTH_MAX)));
   const stop = (): void => program.kill('SIGKILL');
@@ -136,12 +146,15 @@ async function answerOf(program: Omit<RunningProcess, 'stdin'>, { signal, onWrit
     signal?.throwIfAborted();
     let last: z.infer<typeof AnswerSchema> = {};
     for await (const line of linesOf(program.stdout)) {
-      last = AnswerSchema.parse(JSON.parse(line));
-      for (const [device, bytes] of last.written ?? []) onWritten?.(device, bytes);
+      const answer = AnswerSchema.parse(JSON.parse(line));
+      last = { ...last, ...answer };
+      for (const [device, bytes] of answer.written ?? []) onWritten?.(device, bytes);
     }
     const status = await program.exited;
     signal?.throwIfAborted();
     if (last.refused !== undefined) throw invalid(last.refused);
+    if (status === 0 && last.isDamaged === true)
+      throw invalid(`The Proxmox backup (VMA) is cut short or damaged: ${said.trim() || 'its decompression failed'}. Copy it again`);
     if (status === 0 && last.result !== undefined) return last.result;
     if (/ENOSPC|EDQUOT/.test(said)) throw new Fault('internal', 'Failed to write a disk: run out of disk space', { said });
     throw new Fault('internal', `Failed to read the file: ${said.trim() || `the parser ended with status ${status}`}`);

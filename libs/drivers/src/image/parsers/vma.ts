@@ -12,6 +12,9 @@ const TOTAL_BYTES_MAX = 64 * 1024 ** 4;
 /** Saved memory: a stream whose size is only an estimate. */
 const SAVED_STATE = 'vmstate';
 
+/** The data of an extent has to stay valid only until the next read. */
+export type VmaSource = Pick<ByteSource, 'read' | 'consumed'>;
+
 export interface VmaDevice {
   readonly name: string;
   readonly bytes: number;
@@ -33,7 +36,7 @@ export interface VmaPiece {
 const damaged = (what: string): Fault => invalid(`The Proxmox backup (VMA) is damaged: ${what}. Copy it again, or make a new backup`);
 const cutShort = (what: string): Fault => invalid(`The Proxmox backup (VMA) is cut short: ${what}. Copy it again, or make a new backup`);
 
-async function exactly(source: ByteSource, bytes: number, what: string): Promise<Buffer> {
+async function exactly(source: VmaSource, bytes: number, what: string): Promise<Buffer> {
   const data = await source.read(bytes);
   if (data.length < bytes) throw cutShort(`it ends within ${what}`);
   return data;
@@ -49,7 +52,7 @@ function hasValidSum(header: Buffer, at: number): boolean {
 }
 
 /** @throws Fault `invalid` */
-export async function readVmaHeader(source: ByteSource): Promise<VmaHeader> {
+export async function readVmaHeader(source: VmaSource): Promise<VmaHeader> {
   const fixed = await exactly(source, FIXED_BYTES, 'its header');
   if (fixed.toString('latin1', 0, 4) !== 'VMA\0') throw damaged('its signature is wrong');
   if (fixed.readUInt32BE(4) !== 1) throw invalid(`Version ${fixed.readUInt32BE(4)} of Proxmox backups (VMA) is not supported`);
@@ -100,7 +103,7 @@ class Clusters {
 }
 
 /** The data that is not zeros, an extent at a time. @throws Fault `invalid`, also after the last piece */
-export async function* readVmaExtents(source: ByteSource, { uuid, devices }: VmaHeader): AsyncGenerator<VmaPiece[]> {
+export async function* readVmaExtents(source: VmaSource, { uuid, devices }: VmaHeader): AsyncGenerator<VmaPiece[]> {
   const disks = new Map([...devices].map(([id, device]) => [id, new Clusters(device)]));
   for (let head = await source.read(EXTENT_HEADER_BYTES); head.length > 0; head = await source.read(EXTENT_HEADER_BYTES)) {
     const extent = `the extent at byte ${source.consumed - head.length}`;
