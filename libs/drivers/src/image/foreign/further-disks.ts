@@ -14,7 +14,7 @@ import { hasAt, readEnds, SECTOR_BYTES } from '../disks/disk-format.js';
 import { checkQcow2 } from '../disks/qcow2-check.js';
 import type { FileRange } from '../disks/qemu-img.js';
 import { BLOCK_BYTES, parseHeader } from '../archive/tar-format.js';
-import { DISKS_MAX } from '../parsers/items.js';
+import { DISKS_MAX } from '../parsers/limits.js';
 
 export const DISK_LIST = 'further-disks.json';
 

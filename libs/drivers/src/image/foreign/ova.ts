@@ -6,7 +6,7 @@ import { unescape } from 'node:querystring';
 import { invalid } from '@incus/base/fault.js';
 import { cutShort } from '../disks/disk-faults.js';
 import { bootDiskFirst, type Guest } from '../parsers/guest.js';
-import { DESCRIPTION_BYTES_MAX } from '../parsers/items.js';
+import { DESCRIPTION_BYTES_MAX } from '../parsers/limits.js';
 import { parseGuests } from '../parsers/run-parser.js';
 import type { ArchiveFiles } from './disk-archive.js';
 import type { StagingOptions } from './staging.js';

@@ -9,7 +9,7 @@ import { hasAt, SECTOR_BYTES } from '../disks/disk-format.js';
 import { beginsTar, VMA_SIGNATURE } from '../foreign/foreign-file.js';
 import { requireInside } from '../foreign/ova.js';
 import type { Guest } from '../parsers/guest.js';
-import { DESCRIPTION_BYTES_MAX } from '../parsers/items.js';
+import { DESCRIPTION_BYTES_MAX } from '../parsers/limits.js';
 import { type DescriptionFormat, parseGuests } from '../parsers/run-parser.js';
 
 export interface GuestSource {

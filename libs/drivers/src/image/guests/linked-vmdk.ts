@@ -12,7 +12,7 @@ import { diskFormatOf, type FileEnds, hasAt, readEnds, SECTOR_BYTES } from '../d
 import { inputOf, qemuImg } from '../disks/qemu-img.js';
 import type { DescribedFiles } from '../foreign/ova.js';
 import type { Staging } from '../foreign/staging.js';
-import { DESCRIPTION_BYTES_MAX } from '../parsers/items.js';
+import { DESCRIPTION_BYTES_MAX } from '../parsers/limits.js';
 import { parseVmdk } from '../parsers/run-parser.js';
 import type { VmdkDescriptor, VmdkExtent } from '../parsers/vmdk-descriptor.js';
 

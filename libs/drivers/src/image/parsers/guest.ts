@@ -3,7 +3,7 @@
  * the items that it was read from. So the report can list the items that nothing has used (decision 85).
  */
 import { z } from 'zod';
-import { DISKS_MAX, NICS_MAX } from './items.js';
+import { DISKS_MAX, NICS_MAX } from './limits.js';
 
 /** Indexes into `items`. */
 const from = z.array(z.int().nonnegative());

@@ -1,9 +1,8 @@
 /** What the readers of descriptions share. */
 import { invalid } from '@incus/base/fault.js';
 import type { Guest, Item, Remark, Sourced } from './guest.js';
+import { DISKS_MAX, NICS_MAX } from './limits.js';
 
-export const [DISKS_MAX, NICS_MAX] = [64, 64];
-export const DESCRIPTION_BYTES_MAX = 2 * 1024 * 1024;
 const ITEMS_MAX = 20_000;
 const VALUE_LENGTH_MAX = 80;
 /** Everybody who sees an operation sees its report. */
