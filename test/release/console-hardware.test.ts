@@ -14,6 +14,8 @@ import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { machineFiles, machinesAreUsable } from '../fixtures/machine.js';
 import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
+import { rawDisk } from '../fixtures/images/foreign-disks.js';
+import { writeVma } from '../fixtures/images/foreign-guests.js';
 
 const LAN = 'conlan0';
 const VM_MS = 300_000;
@@ -350,6 +352,27 @@ const VM_MS = 300_000;
       gpu1: { pci: '0000:fe:00.0' },
       pci1: { address: '0000:fe:00.0' },
     });
+  });
+
+  test('a Proxmox backup is imported after a look at its plan', async () => {
+    const config =
+      'name: shop\nmemory: 128\nnet0: virtio=bc:24:11:00:00:01,bridge=vmbr0\nscsi0: local:vm-100-disk-0,size=4M\nwatchdog: i6300esb\n';
+    const vma = writeVma(join(daemon.dir, 'vzdump-qemu-100.vma'), config, { 'drive-scsi0': rawDisk(join(daemon.dir, 'system.raw')) });
+    await admin.go('/instances');
+    await admin.click('Import');
+    await admin.inspect('import-empty');
+    await admin.page.getByLabel('File', { exact: true }).setInputFiles(vma);
+    await admin.row('watchdog').getByText('Omitted').waitFor();
+    await admin.fill('Name', 'web');
+    await admin.page.getByRole('alert').getByText('already exists').waitFor();
+    await admin.inspect('import-refused');
+    await admin.fill('Name', '');
+    await admin.select('Network for vmbr0', LAN);
+    await admin.row(LAN).waitFor();
+    await admin.inspect('import');
+    await admin.click('Import');
+    await admin.row(`${LAN} (bridge of the host)`).waitFor();
+    expect(instance('shop')).toMatchObject({ config: { 'limits.memory': '128MiB' }, devices: { eth0: { parent: LAN } } });
   });
 
   test(

@@ -31,3 +31,6 @@ export interface ImportReport {
 
 /** A plan needs only the beginning of a file. If that has no description, the error begins with this. */
 export const NO_DESCRIPTION = 'The file has no description of a VM or container from Proxmox, VMware or VirtualBox';
+
+/** A description is almost always within so many bytes of a file. */
+export const DESCRIPTION_BYTES = 8 * 1024 * 1024;

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import { type ImportItem, type ImportReport, NO_DESCRIPTION } from '@incus/api/instances/instance-import.js';
+import { DESCRIPTION_BYTES, type ImportItem, type ImportReport, NO_DESCRIPTION } from '@incus/api/instances/instance-import.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
@@ -10,8 +10,6 @@ import { boxTable } from '../../output/table.js';
 import { importBackup, requireReadable, uploadOf } from '../transfer/backup-file.js';
 import { descriptionAt, packDirectory } from '../transfer/vm-directory.js';
 
-/** A description is almost always within so many bytes of a file. */
-const HEAD_BYTES = 8 * 1024 * 1024;
 const COLUMN_WIDTH = 60;
 
 export const importInstance = command({
@@ -102,10 +100,10 @@ async function planOf(client: IncusClient, file: string, given: Readonly<Record<
   try {
     for (let next = await rest.next(); next.done !== true; next = await rest.next()) {
       head.push(next.value);
-      if ((bytes += next.value.length) >= HEAD_BYTES) break;
+      if ((bytes += next.value.length) >= DESCRIPTION_BYTES) break;
     }
     return await ask(head).catch((error: unknown) => {
-      if (bytes < HEAD_BYTES || !messageOf(error).includes(NO_DESCRIPTION)) throw error;
+      if (bytes < DESCRIPTION_BYTES || !messageOf(error).includes(NO_DESCRIPTION)) throw error;
       return ask(whole());
     });
   } finally {

@@ -1,4 +1,4 @@
-import { Box, MoveRight, Plus, SearchX, Trash2 } from 'lucide-react';
+import { Box, MoveRight, Plus, SearchX, Trash2, Upload } from 'lucide-react';
 import { type ReactNode, useEffect, useEffectEvent, useMemo, useState } from 'react';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { instanceKey, useInstanceSummaries } from '../../../api/instance-summaries.js';
@@ -29,7 +29,8 @@ const STATES = [
 ];
 
 export function InstancesPage(): ReactNode {
-  const { project, projects } = useSession();
+  const { project, projects, server } = useSession();
+  const canImport = server.api_extensions.includes('x_guest_import');
   const [scope, setScope] = useSearchParameter('all-projects');
   const instances = useInstanceSummaries(scope === '' ? project : undefined);
   const create = useMay()('project', 'can_create_instances') && (
@@ -47,6 +48,11 @@ export function InstancesPage(): ReactNode {
       actions={
         <>
           {allProjects}
+          {create && canImport && (
+            <ButtonLink to="/import-instance" icon={Upload}>
+              Import
+            </ButtonLink>
+          )}
           {create}
         </>
       }
