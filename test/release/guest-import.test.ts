@@ -190,6 +190,31 @@ test('a container gets its mount points as dependent volumes, with their owners,
   expect(seen).toBe(`33:34\n33:34\n0:0\n${MAC}\n0\n`);
 });
 
+test('a container backup that ends between two files is refused, and a dropped ACL opens no file to its group', () => {
+  const folder = newFolder();
+  mkdirSync(join(folder, 'etc/vzdump'), { recursive: true });
+  writeFileSync(join(folder, 'etc/vzdump/pct.conf'), 'hostname: cut\nrootfs: local:a\n');
+  const acl = '--format=posix --pax-option="SCHILY.acl.access:=group::r--"';
+  sh(
+    folder,
+    `echo a >etc/a; chmod 660 etc/a; tar -b 1 ${acl} -cf whole.tar ./etc/vzdump/pct.conf ./etc/a; head -c -1024 whole.tar >cut.tar`,
+  );
+  expectRefusal([join(folder, 'cut.tar')], 'ends early');
+  ok('import', join(folder, 'whole.tar'));
+  expect(statSync(inPool('containers/cut/rootfs/etc/a')).mode & 0o777).toBe(0o640);
+});
+
+test("a disk with cloudinit in its name is imported, and a NIC on the profile's network keeps its options", () => {
+  const folder = newFolder();
+  const system = rawDisk(join(folder, 'system'));
+  const config = `name: cloud\nscsi0: local:100/debian-12-cloudinit.qcow2,size=4M\nnet0: virtio=${MAC},bridge=vmbr0\n`;
+  ok('profile', 'device', 'set', 'default', 'eth0', 'security.mac_filtering=true');
+  ok('import', writeVma(join(folder, 'vm.vma'), config, { 'drive-scsi0': system }), '--network', 'vmbr0=br0');
+  ok('profile', 'device', 'unset', 'default', 'eth0', 'security.mac_filtering');
+  expectSame(rootOf('cloud'), system);
+  expect(instanceOf('cloud').devices['eth0']).toMatchObject({ network: 'br0', 'security.mac_filtering': 'true' });
+});
+
 /** A flat disk with two snapshots, of which the first is split. @returns The directory, whose file `expected` is the disk */
 function vmxWithSnapshots(): string {
   const folder = newFolder();

@@ -51,6 +51,8 @@ export interface GuestPlan extends NewInstancePlan {
 }
 
 interface Planned {
+  /** Of the same file. */
+  readonly earlier: readonly GuestPlan[];
   readonly guest: Guest;
   readonly name: string;
   readonly content: GuestContent | undefined;
@@ -84,12 +86,15 @@ export class GuestPlanner {
       );
     await this.checks.raw({ config: options.overrides?.config ?? {}, devices: {} });
     for (const type of new Set(guests.map((guest) => guest.type))) await this.checks.runnable(type);
-    return this.store.read((view) =>
-      guests.map((guest, index) => this.planOne(view, caller, { guest, name: names[index] ?? '', content: contents?.[index] }, options)),
-    );
+    return this.store.read((view) => {
+      const plans: GuestPlan[] = [];
+      for (const [index, guest] of guests.entries())
+        plans.push(this.planOne(view, caller, { guest, name: names[index] ?? '', content: contents?.[index], earlier: plans }, options));
+      return plans;
+    });
   }
 
-  private planOne(view: View, caller: Caller, { guest, name, content }: Planned, options: GuestImportOptions): GuestPlan {
+  private planOne(view: View, caller: Caller, { guest, name, content, earlier }: Planned, options: GuestImportOptions): GuestPlan {
     const project = getProject(view, caller.project);
     const { profileProject } = requireFreeName(view, project.name, name);
     const profiles = requestedProfiles(view, profileProject, PROFILES);
@@ -106,7 +111,8 @@ export class GuestPlanner {
       report,
       config: {},
       devices: {},
-      isTaken: (key, value) => isHeldByAnother(view, key, value, undefined),
+      isTaken: (key, value) =>
+        isHeldByAnother(view, key, value, undefined) || earlier.some(({ instance }) => Object.values(instance.config).includes(value)),
     };
     report.add(guest.name?.from ?? [], guest.name?.value === name ? 'mapped' : 'changed', `The name ${name}`, 'No name');
     mapSettings(mapping, content?.needsEfi);

@@ -68,7 +68,7 @@ export class GuestWriter {
     } of further.filter(({ isDependent }) => !isDependent))
       undo.add(`delete the volume ${quote(name)}`, () => this.customVolumes.remove(caller, { pool, type: 'custom', name }));
     const record = this.store.readNow((view) => getInstance(view, volume.project, volume.name));
-    undo.add(`delete the instance ${quote(record.name)}`, () => this.deletes.remove(caller, record));
+    undo.add(`delete the instance ${quote(record.name)}`, () => this.deletes.discard(caller, record));
     await this.writer.writePorts(plan);
   }
 }

@@ -17,6 +17,7 @@ export interface NicTarget {
 export interface NicTargets {
   /** The user's choice for a network of the source, or else the network or bridge of the same name. */
   readonly named: (network: string) => NicTarget | undefined;
+  readonly isChosen: (network: string) => boolean;
   /** That of the first NIC in the profiles. */
   readonly fallback: NicTarget | undefined;
   readonly profileDevices: DevicesMap;
@@ -26,7 +27,7 @@ export interface NicTargets {
  * Only one network of the source goes to the fallback: the import never joins networks that were separate.
  * @returns The names of the devices by the IDs of their NICs.
  */
-export function mapNics(mapping: Mapping, { named, fallback, profileDevices }: NicTargets): Map<string, string> {
+export function mapNics(mapping: Mapping, { named, isChosen, fallback, profileDevices }: NicTargets): Map<string, string> {
   const { guest, report, devices } = mapping;
   const unnamed = guest.nics.find(({ network }) => named(network) === undefined)?.network;
   const isSameAsFallback = ({ network }: GuestNic): boolean =>
@@ -48,13 +49,20 @@ export function mapNics(mapping: Mapping, { named, fallback, profileDevices }: N
     }
     if (place !== undefined) occupied.add(place);
     const device = `eth${String(index).padStart(guest.nics.length > 10 ? 2 : 1, '0')}`;
-    mapNic(mapping, nic, device, target, target === spare && named(nic.network) === undefined);
+    mapNic(
+      mapping,
+      nic,
+      device,
+      target,
+      isChosen(nic.network) ? undefined : named(nic.network) ? 'the one with the same name' : 'that of the profile',
+    );
     deviceOf.set(nic.id, device);
   }
   return deviceOf;
 }
 
-function mapNic(mapping: Mapping, nic: GuestNic, device: string, target: NicTarget, isFallback: boolean): void {
+/** @param guessed Which network it got, if the user has not chosen one. */
+function mapNic(mapping: Mapping, nic: GuestNic, device: string, target: NicTarget, guessed: string | undefined): void {
   const { report, config, devices } = mapping;
   const { hwaddr, vlan, model, name } = nic;
   const isEmulated = model !== 'virtio' && model !== 'veth';
@@ -72,8 +80,8 @@ function mapNic(mapping: Mapping, nic: GuestNic, device: string, target: NicTarg
   if (hwaddr !== undefined && !isTaken) config[key] = hwaddr;
   const address =
     config[key] === undefined ? `a new MAC address${isTaken ? ', because an instance already has this one' : ''}` : `MAC ${config[key]}`;
-  const advice = isFallback ? `. The network is that of the profile; --network ${quote(`${nic.network}=NETWORK`)} chooses one` : '';
-  const isSame = !isTaken && !isFallback && (!isEmulated || model === 'e1000e');
+  const advice = guessed ? `. The network is ${guessed}; --network ${quote(`${nic.network}=NETWORK`)} chooses one` : '';
+  const isSame = !isTaken && guessed === undefined && (!isEmulated || model === 'e1000e');
   const from = [...nic.from, ...(target.hasVlans ? (vlan?.from ?? []) : [])];
   report.add(from, isSame ? 'mapped' : 'changed', `The NIC ${device}: ${optionsText(options)}, ${address}${advice}`);
   if (vlan !== undefined && !target.hasVlans) report.add(vlan.from, 'omitted', `The network of ${device} has no VLANs`);

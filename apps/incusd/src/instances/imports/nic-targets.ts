@@ -25,20 +25,22 @@ export function nicTargets(
     // Other kinds of networks set the VLAN themselves.
     return { options, hasVlans: kind === 'bridge' || (options['network'] === undefined && kind !== 'p2p'), takesOneNic };
   };
+  const [, first] = devicesOfType(profileDevices, 'nic')[0] ?? [];
+  // Filters and ACLs of the profile stay. Names and addresses belong to one NIC.
+  const shared = Object.entries(first ?? {}).filter(([key]) => !/^(type|name|host_name|hwaddr|ipv[46]\.address)$/.test(key));
+  const fallback = first && targetOf(Object.fromEntries(shared));
+  const ofProfile = (name: string): NicTarget | undefined => ((first?.['network'] ?? first?.['parent']) === name ? fallback : undefined);
   const existing = (name: string): NicTarget | undefined => {
     if (networkFacts(view, project.name, name) !== undefined) return targetOf({ network: name });
     return isHostBridge(name) ? targetOf({ nictype: 'bridged', parent: name }) : undefined;
   };
   const named = (network: string): NicTarget | undefined => {
     const to = chosen.get(network);
-    if (to === undefined) return isRestricted ? undefined : existing(network);
-    const target = isRestricted ? targetOf({ network: to }) : existing(to);
+    if (to === undefined) return isRestricted ? undefined : (ofProfile(network) ?? existing(network));
+    const target = ofProfile(to) ?? (isRestricted ? targetOf({ network: to }) : existing(to));
     if (target === undefined)
       throw invalid(`The target ${quote(to)} of the network ${quote(network)} is neither a network nor a bridge of this server`);
     return target;
   };
-  const [, first] = devicesOfType(profileDevices, 'nic')[0] ?? [];
-  // Filters and ACLs of the profile stay. Names and addresses belong to one NIC.
-  const shared = Object.entries(first ?? {}).filter(([key]) => !/^(type|name|host_name|hwaddr|ipv[46]\.address)$/.test(key));
-  return { named, fallback: first && targetOf(Object.fromEntries(shared)), profileDevices };
+  return { named, isChosen: (network) => chosen.has(network), fallback, profileDevices };
 }

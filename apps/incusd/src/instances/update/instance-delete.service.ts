@@ -56,6 +56,11 @@ export class InstanceDeleteService implements EphemeralRemover {
     return this.runtime.exclusive(instance.id, 'delete', () => this.removeLocked(caller, instance));
   }
 
+  /** Takes back a creation, also that of a protected instance. One that was started meanwhile stays. */
+  discard(caller: Caller, instance: InstanceRecord): Promise<void> {
+    return this.runtime.exclusive(instance.id, 'delete', () => this.removeAfterStop(caller, instance));
+  }
+
   /** Called while holding the instance's lock. */
   async removeLocked(caller: Caller | undefined, given: InstanceRecord): Promise<void> {
     const instance = this.store.readNow((view) => findInstance(view, given.project, given.name));

@@ -46,6 +46,12 @@ const notGlobal = (key: string): boolean => key === 'path' || key === 'linkpath'
 
 const NOTHING = Buffer.alloc(0);
 
+/** With an ACL, the group bits of a mode are its mask. Without it they are the rights of the owning group. */
+function withoutAcl(mode: number, acl = ''): number {
+  const rights = /(?:^|[,\n])g(?:roup)?::([r-][w-][x-])/.exec(acl)?.[1];
+  return rights === undefined ? mode : mode & (~0o070 | (Number.parseInt(rights.replace(/\w/g, '1').replaceAll('-', '0'), 2) << 3));
+}
+
 interface Pending {
   longName: string | undefined;
   longLink: string | undefined;
@@ -65,7 +71,11 @@ export class TarReader {
   private bodyLeft = 0;
   private paddingLeft = 0;
 
-  constructor(stream: AsyncIterable<Buffer>) {
+  /** @param isBackup Of GNU tar with `--acls`: it must have its closing block, and a file whose ACL is dropped must not become more open. */
+  constructor(
+    stream: AsyncIterable<Buffer>,
+    private readonly isBackup = false,
+  ) {
     this.source = new ByteSource(stream);
   }
 
@@ -80,6 +90,7 @@ export class TarReader {
     const pending: Pending = { longName: undefined, longLink: undefined, pax: new Map(this.globals), holes: [] };
     for (;;) {
       const block = await this.source.read(BLOCK_BYTES);
+      if (block.length === 0 && this.isBackup) throw corrupt('it ends early');
       // Archives without the two closing zero blocks are common enough that GNU tar takes them, too.
       if (block.length === 0 || (block.length === BLOCK_BYTES && isZeroBlock(block))) return undefined;
       if (block.length < BLOCK_BYTES) throw corrupt('it ends early');
@@ -174,7 +185,7 @@ export class TarReader {
       kind,
       name: rawName,
       linkName: pax('linkpath') ?? pending.longLink ?? header.linkName,
-      mode: header.mode & 0o7777,
+      mode: withoutAcl(header.mode & 0o7777, this.isBackup ? pax('SCHILY.acl.access') : undefined),
       uid: decimalOr(pax('uid'), header.uid, 'owner'),
       gid: decimalOr(pax('gid'), header.gid, 'group'),
       mtime: timeOr(pax('mtime'), header.mtime),

@@ -27,7 +27,8 @@ export async function checkDisk(file: string, signal?: AbortSignal): Promise<Che
 /** The disk with at least the size that its description states. @throws Fault `invalid` */
 export function grownTo(disk: CheckedDisk, capacity = 0): CheckedDisk {
   const bytes = Math.ceil(capacity / SECTOR_BYTES) * SECTOR_BYTES;
-  return bytes > disk.bytes ? requireUsableSize({ ...disk, bytes, addedBytes: bytes - disk.bytes }) : disk;
+  // A raw disk that is too small has been cut short, and zeros would hide that.
+  return bytes > disk.bytes && disk.format !== 'raw' ? requireUsableSize({ ...disk, bytes, addedBytes: bytes - disk.bytes }) : disk;
 }
 
 /** @throws Fault `invalid` */

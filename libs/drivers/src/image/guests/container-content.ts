@@ -28,6 +28,7 @@ export const containerContent = (file: string, { options: { signal, onProgress }
     const { size } = await stat(file);
     await unpackArchive(file, target, isRoot ? 'rootfs' : 'custom', new ArchivePolicy(LIMITS, keepsNode), {
       open: openContent,
+      isBackup: true,
       select: selectTree(treeOf(disk), disks.map(treeOf)),
       onProgress: (read) => onProgress?.(`Unpacking ${disk.id}`, read / size),
       ...(signal === undefined ? {} : { signal }),

@@ -36,11 +36,14 @@ export async function filesContent({ file, kind, descriptionName = '', guests }:
 async function contentOf(guest: Guest, files: DescribedFiles, staging: Staging): Promise<GuestContent> {
   const { signal, onProgress } = staging.options;
   const disks = new Map<string, CheckedDisk>();
-  for (const { id, file, fileBytes } of guest.disks) {
+  for (const { id, file, fileBytes, bytes = 0 } of guest.disks) {
     if (file === undefined) continue;
     const path = await files.findWhole(file, fileBytes);
     try {
-      disks.set(id, await checkFile(file, path, files, staging));
+      const checked = await checkFile(file, path, files, staging);
+      if (checked.format === 'raw' && checked.bytes < bytes)
+        throw invalid(`it has ${checked.bytes} of its ${bytes} bytes. Export the VM again`);
+      disks.set(id, checked);
     } catch (error) {
       throw faultFrom(`Cannot import the disk ${JSON.stringify(file)}`, error);
     }

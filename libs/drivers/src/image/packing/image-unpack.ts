@@ -91,6 +91,8 @@ async function makeRootfs(path: string): Promise<void> {
 }
 
 interface ArchiveOptions {
+  /** See {@link TarReader}. */
+  readonly isBackup?: boolean;
   /** Default: {@link openArchive}. */
   readonly open?: typeof openArchive;
   /** The entry under the name it has in the area; undefined: it belongs to something else. */
@@ -137,7 +139,13 @@ export async function unpackArchive(
       const selected = options.select === undefined ? entry : options.select(entry);
       return selected === undefined ? [] : policy.admit(selected, area);
     };
-    await refilter(new TarReader(archive.tar), tar, admit, () => options.onProgress(archive.packedBytesRead()), options.takePlain);
+    await refilter(
+      new TarReader(archive.tar, options.isBackup),
+      tar,
+      admit,
+      () => options.onProgress(archive.packedBytesRead()),
+      options.takePlain,
+    );
     await archive.finish();
     await settled(tar, said);
     await taking;

@@ -40,6 +40,8 @@ export class Items {
   complete(guest: Omit<Guest, 'items' | 'remarks'>): Guest {
     if (guest.disks.length > DISKS_MAX) throw invalid(`The guest has more than ${DISKS_MAX} disks`);
     if (guest.nics.length > NICS_MAX) throw invalid(`The guest has more than ${NICS_MAX} NICs`);
+    const twice = guest.disks.find(({ id }, at) => guest.disks.findIndex((other) => other.id === id) !== at);
+    if (twice !== undefined) throw invalid(`The description has ${JSON.stringify(brief(twice.id))} twice. Give each disk its own ID`);
     return { ...guest, items: this.list, remarks: this.remarks };
   }
 }

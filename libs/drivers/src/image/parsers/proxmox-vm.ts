@@ -29,8 +29,7 @@ export function readProxmoxVm(text: string, backup?: BackupContent): Guest {
     if (known.has(file)) continue;
     const from = [items.add('archive', 'device', file)];
     if (file === 'vmstate') items.omit(from, 'Saved memory is not imported');
-    else if (!file.startsWith('drive-') || settings.text(`${file.slice('drive-'.length)}.file`).includes('cloudinit'))
-      items.omit(from, CLOUD_INIT);
+    else if (!file.startsWith('drive-') || isCloudInit(settings.text(`${file.slice('drive-'.length)}.file`))) items.omit(from, CLOUD_INIT);
     else disks.push({ id: file, from, bus: 'sata', bytes, file });
   }
   for (const name of backup?.otherFiles ?? [])
@@ -75,7 +74,7 @@ function disksOf(settings: Settings, backup: BackupContent | undefined): GuestDi
     devicesOf(settings, new RegExp(`^${kind}\\d+$`)).flatMap((id): GuestDisk[] => {
       const [volume, file, all] = [settings.text(`${id}.file`) || settings.text(`${id}.volume`), `drive-${id}`, optionsOf(settings, id)];
       const isExcluded = settings.text(`${id}.backup`) !== '' && !isOn(settings.text(`${id}.backup`));
-      if (volume.includes('cloudinit')) items.omit(all, CLOUD_INIT);
+      if (isCloudInit(volume)) items.omit(all, CLOUD_INIT);
       else if (settings.text(`${id}.media`) === 'cdrom')
         items[volume === 'none' ? 'skip' : 'omit'](all, volume === 'none' ? NO_MEDIUM : MEDIUM);
       else if (backup === undefined ? isExcluded : !backup.devices.has(file)) items.omit(all, NOT_IN_BACKUP);
@@ -120,3 +119,6 @@ function bootOrderOf(settings: Settings, disks: readonly GuestDisk[], nics: read
   const known = [...new Set(order)].filter((id) => [...disks, ...nics].some((device) => device.id === id));
   return sourced(from.length === 0 ? undefined : known, from);
 }
+
+/** A disk may have the word in its name, or in that of its storage. */
+const isCloudInit = (volume: string): boolean => /[:/](vm-\d+-)?cloudinit(\.\w+)?$/.test(volume);

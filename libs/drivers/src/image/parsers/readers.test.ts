@@ -125,6 +125,11 @@ test('a vmx file gives the present disks by address, the static MAC address and 
   });
 });
 
+test.each(['parentFileNameHint="base.vmdk"\nRW 8 SPARSE "a.vmdk"', 'parentCID=ffffffff\nRW 8 VMFSSPARSE "a-delta.vmdk"'])(
+  'a snapshot without a valid parent is not taken for a whole disk (%#)',
+  (text) => expect(() => readVmdkDescriptor(Buffer.from(text))).toThrow('no valid parentCID'),
+);
+
 test('a vmdk descriptor gives its extents and its parent', () => {
   expect(readVmdkDescriptor(Buffer.from(VMDK))).toEqual({
     id: 10,

@@ -1,11 +1,11 @@
 /** Runs the parsers of this directory in a sandbox (decision 70), and checks their answers. */
 import { existsSync } from 'node:fs';
 import { chown, lstat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { type RunningProcess, start, startReader } from '../../host/programs/process.js';
+import { type RunningProcess, sandbox, start, startReader } from '../../host/programs/process.js';
 import { decompressorOf, inputPosition, writeTo } from '../archive/archive-stream.js';
 import { type Guest, GuestSchema } from './guest.js';
 import type { Command } from './main.js';
@@ -71,6 +71,8 @@ export async function efiLoaderOf(disk: string, architecture: string): Promise<s
   );
 }
 
+const AS_NOBODY = 'setpriv --reuid=65534 --regid=65534 --clear-groups';
+
 export interface ExtractOptions {
   readonly signal?: AbortSignal | undefined;
   /** May throw. @param readBytes Of the file, so far. */
@@ -84,7 +86,9 @@ export interface ExtractOptions {
 export async function extractVma(file: string, targets: ReadonlyMap<string, string>, { signal, onWritten }: ExtractOptions): Promise<void> {
   const { argv, reads } = commandLine('extract-vma', JSON.stringify([...targets]));
   const decompressor = await decompressorOf(file);
-  const pipeline = `{ { ${decompressor?.join(' ') ?? ''} || echo '{"isDamaged":true}' >&3; } | "$@"; } 3>&1`;
+  // Without the sandbox the pipeline starts as root, and only the parser changes its user.
+  const isRoot = process.getuid?.() === 0 && (await sandbox.lack()) !== undefined;
+  const pipeline = `{ { ${isRoot ? AS_NOBODY : ''} ${decompressor?.join(' ') ?? ''} || echo '{"isDamaged":true}' >&3; } | "$@"; } 3>&1`;
   const owns = [...targets.values()];
   const owners = await Promise.all(owns.map(async (path) => ({ path, owner: await lstat(path) })));
   try {
@@ -104,7 +108,10 @@ function commandLine(command: Command, argument: string): { readonly argv: [stri
   const bundle = fileURLToPath(new URL('./incusd-parsers.cjs', import.meta.url));
   const root = fileURLToPath(new URL('../../../../..', import.meta.url));
   const [script, needs] = existsSync(bundle) ? [bundle, bundle] : [join(root, 'libs/drivers/dist/image/parsers/main.js'), root];
-  return { argv: [process.execPath, '--max-old-space-size=512', script, command, argument], reads: [needs] };
+  return {
+    argv: [process.execPath, '--max-old-space-size=512', script, command, argument],
+    reads: [needs, process.execPath, join(dirname(process.execPath), '../lib')],
+  };
 }
 
 async function feed(command: Command, input: Input, options: RunOptions): Promise<unknown> {

@@ -34,6 +34,8 @@ export function readVmdkDescriptor(document: Buffer): VmdkDescriptor {
   if (extents.length === 0 || extents.length > EXTENTS_MAX) throw invalid(`its descriptor must have 1 to ${EXTENTS_MAX} extents`);
   const [file, parentId] = [value('parentFileNameHint'), idOf('parentCID')];
   if (parentId !== NO_PARENT && file === '') throw invalid('it holds the changes to a disk that it does not name');
+  const isDelta = file !== '' || extents.some(({ type }) => type === 'VMFSSPARSE' || type === 'SESPARSE');
+  if (parentId === NO_PARENT && isDelta) throw invalid('it holds the changes to a disk, but has no valid parentCID');
   return { id: idOf('CID'), parent: parentId === NO_PARENT ? undefined : { file, id: parentId }, extents };
 }
 
