@@ -55,7 +55,7 @@ const isOfRemoteDriver = (entity: string): boolean => STORAGE_DRIVERS.get(entity
 const isBucketBackupKey = (entity: string, key: string): boolean => entity.startsWith('storage_bucket_') && key.startsWith('backups.');
 
 const isReleased = (released: Release, entity: string, key: string): boolean =>
-  [released.documented, released.undocumented].some((keys) => keys[entity]?.includes(key));
+  [released.documented, released.undocumented].some((keys) => keys[entity]?.includes(key.replace(/^user\..*/, 'user.*')));
 
 test.each(RELEASES)('every configuration key is either known to the release with schema $schema or gated', (released) => {
   // These are gated as the features `ovnNicBus`, `storageBuckets`, `bucketBackups`, `sharedStorage` and `meshNetworks`.
