@@ -26,7 +26,7 @@ export function DevicesCard({ owner, isReadOnly }: { readonly owner: DeviceOwner
   const pools = new Set(devices.flatMap(([, { pool, source }]) => (pool && source ? pool : [])));
   const { volumes } = useReachableVolumes(owner, [...pools]);
   const resources = useResources(
-    owner,
+    owner.instance?.member,
     devices.some(([, { type = '' }]) => Object.hasOwn(SELECTORS, type)),
   ).query.data;
   const rows = devices.map(([name, device]): ShownDevice => {

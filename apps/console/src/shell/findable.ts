@@ -10,6 +10,7 @@ import { type May, type Session, useMay, useProjectUrl, useSession } from '../ap
 import { entityOf } from '../text/entities.js';
 import { capitalised, typeName } from '../text/format.js';
 import { useNavigation } from './navigation.js';
+import { usePoolNames } from '../api/volumes.js';
 
 export interface Found {
   readonly kind: string;
@@ -76,7 +77,7 @@ export function useFindable(): readonly Found[] {
   const pages = useNavigation().flatMap(([, destinations]) => destinations.map(({ title, to }) => ({ kind: 'Page', name: title, to })));
   const instances = useInstanceSummaries(undefined).data;
   const images = useApi<Image[]>(inProject('/1.0/images', { recursion: 1 })).data ?? [];
-  const pools = (useApi<string[]>('/1.0/storage-pools').data ?? []).map((url) => entityOf(url).name);
+  const pools = usePoolNames() ?? [];
   const lists = Object.values(LISTS).flatMap((list) => (typeof list === 'string' ? [] : list({ server, may, inProject, pools })));
   const urls = useQueries({
     queries: lists.map((url) => ({ queryKey: ['api', url], queryFn: () => client.get<string[]>(url), meta: { refresh: 'events' } })),

@@ -85,7 +85,7 @@ export function VolumeFields(props: DeviceFieldsProps): ReactNode {
             label="Volume"
             value={chosenOf(props)}
             onChange={choose}
-            options={[{ value: '', label: offered.length === 0 ? 'There is none yet' : 'Choose one' }, ...offered.map(optionOf)]}
+            options={[{ value: '', label: offered.length === 0 ? 'No volumes yet' : 'Choose one' }, ...offered.map(optionOf)]}
             required
           />
         )}

@@ -10,7 +10,7 @@ import { OptionFields } from './option-fields.js';
 export function HostDeviceFields(props: DeviceFieldsProps): ReactNode {
   const { owner, draft, isNew, onChange } = props;
   const type = draft.device['type'] as HostDeviceType;
-  const { isAllowed, query } = useResources(owner);
+  const { isAllowed, query } = useResources(owner.instance?.member);
   const unselected = Object.fromEntries(SELECTORS[type].map((option) => [option, '']));
   if (!isAllowed) return <OptionFields {...props} hints={unselected} />;
   const picker = (devices: readonly HostDevice[]): ReactNode => {

@@ -4,7 +4,6 @@ import { appendQuery } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
 import { useMay } from '../../api/session.js';
 import { withoutEmpty } from '../../text/commands.js';
-import type { DeviceOwner } from './device-owner.js';
 
 export type HostDeviceType = 'usb' | 'gpu' | 'pci';
 
@@ -57,9 +56,9 @@ export function hostDevicesOf({ usb, gpu, pci }: Pick<Resources, HostDeviceType>
 export const isSelectedBy = (device: ConfigMap, { options }: HostDevice): boolean =>
   Object.entries(options).every(([option, value]) => device[option] === value);
 
-/** Of the owner's member. It asks nothing unless the user may see them. */
-export function useResources({ instance }: DeviceOwner, isNeeded = true) {
+/** Of a member, or else of the server that answers. It asks nothing unless the user may see them. */
+export function useResources(member: string | undefined, isNeeded = true) {
   const isAllowed = useMay()('server', 'can_view_resources');
-  const url = appendQuery('/1.0/resources', { target: instance?.member });
+  const url = appendQuery('/1.0/resources', { target: member });
   return { isAllowed, query: useApi<Resources>(isAllowed && isNeeded ? url : undefined, { refresh: 'actions' }) };
 }

@@ -1,20 +1,19 @@
 import { type ReactNode, useState } from 'react';
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
 import { appendQuery, path } from '@incus/client/calls.js';
-import { useApi } from '../../api/queries.js';
 import { request } from '../../api/requests.js';
 import { useMay, useMembers, useSession } from '../../api/session.js';
 import { flag, incus, projectFlag } from '../../text/commands.js';
-import { entityOf } from '../../text/entities.js';
 import { ConfirmDialog, FormDialog } from '../../ui/dialog.js';
 import { Select, TextField } from '../../ui/fields.js';
 import { startOperation } from '../objects/operation-task.js';
 import { type BackupProps, backupTitle, backupUrl, nameOf, shortId, subjectWord } from './backups.js';
+import { usePoolNames } from '../../api/volumes.js';
 
 export function RestoreBackup(props: BackupProps): ReactNode {
   const { repository, backup } = props;
   const { project } = useSession();
-  const pools = (useApi<string[]>('/1.0/storage-pools').data ?? []).map((url) => entityOf(url).name);
+  const pools = usePoolNames() ?? [];
   const online = useMembers().filter(({ status, roles }) => status === 'Online' && !roles.includes('witness'));
   const members = useMay()('server', 'can_edit') ? online.map(({ server_name }) => server_name) : [];
   const [name, setName] = useState(`${backup.name}-restored`);

@@ -1,9 +1,6 @@
 import type { ReactNode } from 'react';
-import type { Resources } from '@incus/api/host/resources.js';
 import { byteSizeError, parseByteSize } from '@incus/api/values/units.js';
-import { appendQuery } from '@incus/client/calls.js';
-import { useApi } from '../../api/queries.js';
-import { useMay } from '../../api/session.js';
+import { useResources } from '../../editor/hardware/host-devices.js';
 import { countOf, formatBytes } from '../../text/format.js';
 import { Notice } from '../../ui/notice.js';
 
@@ -16,8 +13,7 @@ interface TooLargeProps {
 
 /** Warns of limits that were probably meant differently: Proxmox takes memory in MiB, and `1,5` names two CPUs. */
 export function TooLarge({ cpus = '', memory = '', member }: TooLargeProps): ReactNode {
-  const isAsked = useMay()('server', 'can_view_resources') && `${cpus}${memory}` !== '';
-  const host = useApi<Resources>(isAsked ? appendQuery('/1.0/resources', { target: member }) : undefined, { refresh: 'actions' }).data;
+  const host = useResources(member, `${cpus}${memory}` !== '').query.data;
   const bytes = byteSizeError(memory) === undefined ? parseByteSize(memory) : 0;
   const warnings = [
     /^\d+,\d+$/.test(cpus) && `This pins it to the CPUs ${cpus.replace(',', ' and ')} of the host.`,

@@ -15,7 +15,7 @@ import { None } from '../../ui/values.js';
 import { ObjectList } from '../objects/object-list.js';
 import { ForwardDialog, memberOfForward } from './forward-dialog.js';
 import { useLeases } from './leases.js';
-import { useHolderColumn } from './listen-address.js';
+import { LISTEN_ADDRESS, useHolderColumn } from './listen-address.js';
 import type { TypedNetwork } from './network.js';
 import { targetName } from './target-picker.js';
 
@@ -68,16 +68,7 @@ export function Forwards({ network, type, canEdit }: TypedNetwork & { readonly c
             </Empty>
           }
           columns={[
-            {
-              title: 'Listen address',
-              sortBy: ({ listen_address }) => listen_address,
-              cell: ({ listen_address, description }) => (
-                <>
-                  <strong>{listen_address}</strong>
-                  <div className="hint">{description}</div>
-                </>
-              ),
-            },
+            LISTEN_ADDRESS,
             {
               title: 'Traffic',
               cell: (row) =>

@@ -60,3 +60,15 @@ export function useHolderColumn(type: NetworkTypeInfo): Column<{ readonly listen
     held !== undefined && { title: 'Held by', cell: (row) => <Holder held={held.find(({ address }) => address === row.listen_address)} /> }
   );
 }
+
+/** The first column of forwards and of load balancers. */
+export const LISTEN_ADDRESS: Column<{ readonly listen_address: string; readonly description: string }> = {
+  title: 'Listen address',
+  sortBy: ({ listen_address }) => listen_address,
+  cell: ({ listen_address, description }) => (
+    <>
+      <strong>{listen_address}</strong>
+      <div className="hint">{description}</div>
+    </>
+  ),
+};

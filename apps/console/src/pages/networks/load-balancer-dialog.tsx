@@ -76,7 +76,7 @@ export function LoadBalancerDialog({ network, type, seen }: TypedNetwork & { rea
       ? request('POST', inProject(url), { listen_address: address, ...put })
       : update<NetworkLoadBalancer>(inProject(`${url}${path`/${address}`}`), (current) => {
           if (!isSame(current, seen))
-            throw new Error(`Somebody else changed the load balancer "${address}". Close this dialog and start again`);
+            throw new Error(`The load balancer "${address}" has changed since you opened it. Close this dialog and start again`);
           return put;
         });
   const retarget = (backend: NetworkLoadBalancerBackend, target: string): NetworkLoadBalancerBackend => {

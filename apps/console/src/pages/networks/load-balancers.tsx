@@ -13,7 +13,7 @@ import { Menu } from '../../ui/menu.js';
 import { Empty, Loaded } from '../../ui/notice.js';
 import { None, Status } from '../../ui/values.js';
 import { ObjectList } from '../objects/object-list.js';
-import { useHolderColumn } from './listen-address.js';
+import { LISTEN_ADDRESS, useHolderColumn } from './listen-address.js';
 import { LoadBalancerDialog } from './load-balancer-dialog.js';
 import type { TypedNetwork } from './network.js';
 
@@ -63,16 +63,7 @@ export function LoadBalancers({ canEdit, ...typed }: TypedNetwork & { readonly c
             </Empty>
           }
           columns={[
-            {
-              title: 'Listen address',
-              sortBy: ({ listen_address }) => listen_address,
-              cell: ({ listen_address, description }) => (
-                <>
-                  <strong>{listen_address}</strong>
-                  <div className="hint">{description}</div>
-                </>
-              ),
-            },
+            LISTEN_ADDRESS,
             {
               title: 'Traffic',
               isMinor: true,

@@ -56,7 +56,7 @@ export class InstanceDeleteService implements EphemeralRemover {
     return this.runtime.exclusive(instance.id, 'delete', () => this.removeLocked(caller, instance));
   }
 
-  /** Takes back a creation, also that of a protected instance. One that was started meanwhile stays. */
+  /** Deletes the instance of a failed import, even if it is protected. It keeps one that a user has started since. */
   discard(caller: Caller, instance: InstanceRecord): Promise<void> {
     return this.runtime.exclusive(instance.id, 'delete', () => this.removeAfterStop(caller, instance));
   }

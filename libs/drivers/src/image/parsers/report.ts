@@ -1,7 +1,7 @@
 import type { ImportItem, ImportOutcome } from '@incus/api/instances/instance-import.js';
 import type { Guest } from './guest.js';
 
-/** Says what became of each item of a guest. Items that nobody has mentioned are reported as omitted. */
+/** Says what became of each item of a guest. Items that no row names are reported as omitted. */
 export class Report {
   private readonly rows: ImportItem[] = [];
   private readonly mentioned = new Set<number>();

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { NOBODY } from '../../host/programs/confinement.js';
 import { type RunningProcess, sandbox, start, startReader } from '../../host/programs/process.js';
 import { decompressorOf, inputPosition, writeTo } from '../archive/archive-stream.js';
 import { type Guest, GuestSchema } from './guest.js';
@@ -71,7 +72,7 @@ export async function efiLoaderOf(disk: string, architecture: string): Promise<s
   );
 }
 
-const AS_NOBODY = 'setpriv --reuid=65534 --regid=65534 --clear-groups';
+const AS_NOBODY = `setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups`;
 
 export interface ExtractOptions {
   readonly signal?: AbortSignal | undefined;
