@@ -57,7 +57,7 @@ const VM_MS = 300_000;
 
   afterAll(async () => {
     for (const name of ok('list', '--format=csv', '--columns=n').split('\n')) ok('delete', '--force', name);
-    await daemon.discard();
+    await daemon.dispose();
     await bed.dispose();
     execFileSync('ip', ['link', 'delete', LAN]);
   });
