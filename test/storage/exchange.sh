@@ -22,7 +22,6 @@ for _ in $(seq 20); do
   wait "$stock" || true
 done
 INCUS_DIR=/mnt/ours incusd --logfile /mnt/ours.log --verbose &
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 client() { LD_LIBRARY_PATH=$LD_LIBRARY_PATH_OF_STOCK /payload/stock/usr/bin/incus "$@"; }
 port=8441
 for one in ours stock; do
@@ -93,21 +92,26 @@ images() { # FROM TO
     client image import /mnt/image/* $2: --alias file-$1; client create $2:file-$1 $2:f-$1 --vm; is \$(content $2 f-$1) \$(content $1 v-$1)"
 }
 
-# A server boots what the other one has made: a machine with a snapshot, by an exported file, and an image.
+# Writes "guest ready" to the serial port: DS=0, SI=text, CX=12, DX=0x3f8, cld, rep outsb, and hlt for ever.
+boot_sector() {
+  printf '\x31\xc0\x8e\xd8\xbe\x13\x7c\xb9\x0c\x00\xba\xf8\x03\xfc\xf3\x6e\xf4\xeb\xfdguest ready\n%479s\x55\xaa' ''
+}
+# A server boots what the other one has made: a VM with a snapshot, by an exported file, and an image.
+# By BIOS, because the outer QEMU aborts when nested UEFI firmware writes CR8 while an interrupt is pending.
 starts() { # FROM TO
-  client image import /payload/tiny.tar "$1:" --alias tiny
-  client create "$1:tiny" "$1:s-$1" --vm -d root,size=64MiB -c security.secureboot=false
+  local bios='-c security.secureboot=false -c security.csm=true -c limits.memory=256MiB'
+  client create "$1:s-$1" --empty --vm $bios
+  boot_sector | dd of="$(disk "$1" "s-$1")" conv=notrunc status=none
   client snapshot create "$1:s-$1" first
   client publish "$1:s-$1" "$1:" --alias "own-$1"
   check "start at $2 of an export from $1" "client export $1:s-$1 /mnt/backup.tar.gz; client import $2: /mnt/backup.tar.gz e-$1; boots $2 e-$1
     client snapshot restore $2:e-$1 first; boots $2 e-$1"
   check "start at $2 of an image from $1" "client image copy $1:own-$1 $2: --copy-aliases
-    client create $2:own-$1 $2:p-$1 --vm -c security.secureboot=false; boots $2 p-$1"
+    client create $2:own-$1 $2:p-$1 --vm $bios; boots $2 p-$1"
 }
-# The guest has a shell on its console once it is up.
 boots() { # SERVER NAME
   client start "$1:$2"
-  for _ in $(seq 300); do
+  for _ in $(seq 100); do
     if client console "$1:$2" --show-log | grep -a 'guest ready'; then
       client stop --force "$1:$2"
       return

@@ -227,7 +227,7 @@ export const exchangeInMachine = (stock, parts) =>
     image: 'devices',
     modules: ['bridge', 'veth', 'tun', 'kvm_amd', 'vhost_vsock', 'vhost_net'],
     memoryMib: 4096,
-    folders: { stock, 'tiny.tar': machineFiles().image },
+    folders: { stock },
   });
 
 /**
