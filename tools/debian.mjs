@@ -160,6 +160,10 @@ export function stockIncus(cache, say = console.log) {
   return existsSync(found.client) && existsSync(found.daemon) ? { ...found, libraries: libraryPath(root) } : undefined;
 }
 
+/** The variables by which tests and benchmarks find the stock programs. @param {StockPrograms | undefined} programs */
+export const stockVariables = (programs) =>
+  programs && { INCUS_STOCK_CLIENT: programs.client, INCUS_STOCK_DAEMON: programs.daemon, INCUS_STOCK_LIBRARIES: programs.libraries };
+
 /**
  * Unpacks the stock VM agent 6.0.
  * @param {string} cache

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { stockClient70, stockDaemon70, stockIncus } from '../../tools/debian.mjs';
+import { stockClient70, stockDaemon70, stockIncus, stockVariables } from '../../tools/debian.mjs';
 import { cache } from '../../tools/test/place.mjs';
 import { runBundled } from '../harness/bundled.mjs';
 
@@ -9,8 +9,8 @@ import { runBundled } from '../harness/bundled.mjs';
  */
 export async function runBesideStock(entry) {
   const { env } = process;
-  const kept = env.INCUS_STOCK_DAEMON === undefined && !existsSync('/usr/libexec/incus/incusd') ? stockIncus(cache) : undefined;
-  if (kept) Object.assign(env, { INCUS_STOCK_CLIENT: kept.client, INCUS_STOCK_DAEMON: kept.daemon, INCUS_STOCK_LIBRARIES: kept.libraries });
+  if (env.INCUS_STOCK_DAEMON === undefined && !existsSync('/usr/libexec/incus/incusd'))
+    Object.assign(env, stockVariables(stockIncus(cache)));
   env.INCUS_STOCK_CLIENT_70 ??= stockClient70(cache) ?? '';
   env.INCUS_STOCK_DAEMON_70 ??= stockDaemon70(cache) ?? '';
   await runBundled(entry);

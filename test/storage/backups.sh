@@ -7,7 +7,6 @@ mkdir -m 711 "$INCUS_DIR"
 incusd --logfile /mnt/log --verbose &
 daemon=$!
 trap 'echo "failed: line $LINENO"; tail -n 20 /mnt/log; objects' ERR
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 step() { echo "-- $1 ($SECONDS s)"; }
 objects() { if [ "${kind:-}" = zfs ]; then zfs list -H -t all -o name; else lvs --noheadings -o name; fi; }
 pool() { echo "$INCUS_DIR/storage-pools/$kind/$1"; }

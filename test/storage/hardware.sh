@@ -7,7 +7,6 @@ incusd --logfile /mnt/log --verbose &
 trap 'echo "failed at line $LINENO"; tail -n 30 /mnt/log; cat "$INCUS_DIR"/logs/v1/qemu* 2>/dev/null | tail -n 20' ERR
 fails() { if "$@" >/mnt/said 2>&1; then echo "succeeded: $*"; return 1; fi; cat /mnt/said; }
 soon() { for _ in $(seq 300); do if "$@" >/dev/null 2>&1; then return; fi; sleep 0.2; done; echo "never came true: $*"; return 1; }
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 never() { ! "$@"; }
 # What QEMU says of the machine v1.
 monitor() {

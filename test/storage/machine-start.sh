@@ -20,6 +20,9 @@ mount /dev/vdc /mnt
 # As the package does when it is installed.
 echo root:1000000:1000000000 | tee /etc/subuid >/etc/subgid
 stty -F /dev/ttyS1 -onlcr -echo
+# For every script: is ACTUAL EXPECTED.
+is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
+export -f is
 cd /payload
 [ ! -f prepare ] || bash prepare >/dev/ttyS1 2>&1
 bash "/payload/$command" </dev/null >/dev/ttyS1 2>&1

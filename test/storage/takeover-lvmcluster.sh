@@ -6,7 +6,6 @@ chmod 711 /mnt
 export INCUS_DIR=/mnt/incus INCUS_CONF=/mnt/own HOME=/mnt
 mkdir -m 711 "$INCUS_DIR"
 trap 'echo "failed at line $LINENO"; lvs -o +tags; tail -n 20 /mnt/*/takeover/*.out /mnt/*.log' ERR
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 with() { LD_LIBRARY_PATH=$(echo /payload/stock/usr/lib/*-linux-*) PATH=/payload/stock/usr/libexec/incus:/payload/stock/usr/bin:$PATH "$@"; }
 stock() { INCUS_CONF=/mnt/conf with /payload/stock/usr/bin/incus --quiet "$@"; }
 # Under emulation the daemon may load the code for its first command more slowly than the command waits.

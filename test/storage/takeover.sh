@@ -6,7 +6,6 @@ chmod 711 /mnt
 export INCUS_DIR=/mnt/incus INCUS_CONF=/mnt/own LXD_DIR=/mnt/lxd LXD_CONF=/mnt/conf HOME=/mnt
 mkdir -m 711 "$INCUS_DIR"
 trap 'echo "failed at line $LINENO"; tail -n 20 /mnt/*/takeover/*.out /mnt/source.log; zfs list -t all -o name,origin 2>/dev/null; lvs -a 2>/dev/null' ERR
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 
 with() { LD_LIBRARY_PATH=$(echo /payload/stock-$SOURCE/usr/lib/*-linux-*):/payload/libraries PATH=/payload/stock-$SOURCE/usr/libexec/incus:/payload/stock-$SOURCE/usr/bin:$PATH "$@"; }
 if [ "$SOURCE" = lxd ]; then

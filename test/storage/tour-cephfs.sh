@@ -5,7 +5,6 @@ chmod 711 /mnt
 export INCUS_DIR=/mnt/incus INCUS_CONF=/mnt/client
 mkdir -m 711 "$INCUS_DIR"
 trap 'echo "failed at line $LINENO"; tail -n 10 /mnt/daemon.log' ERR
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 
 incusd --logfile /mnt/daemon.log &
 incus admin waitready --timeout=600

@@ -6,7 +6,6 @@ mkdir -m 711 "$INCUS_DIR"
 incusd --logfile /mnt/log --verbose &
 daemon=$!
 trap 'tail -n 20 /mnt/log; zfs list -t all -o name,origin 2>/dev/null; lvs -a 2>/dev/null' ERR
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 incus admin waitready --timeout=600
 incus image import /payload/image.tar.gz --alias busybox >/dev/null
 

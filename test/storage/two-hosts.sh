@@ -4,7 +4,6 @@ set -eEu
 export INCUS_DIR=/mnt/incus INCUS_CONF=/mnt/client
 trap 'echo "failed at line $LINENO"; { tail -n 8 /mnt/log; two "tail -n 8 /mnt/log"; } | cut -c 1-600' ERR
 passed() { echo "passed: $1 ($SECONDS s)"; }
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 refused() { # TEXT COMMAND...
   ! "${@:2}" &>/mnt/said && grep -q -- "$1" /mnt/said || { echo "${*:2} did not fail with \"$1\": $(</mnt/said)"; return 1; }
 }

@@ -21,7 +21,6 @@ for one in ours stock; do
   port=$((port + 1))
 done
 
-is() { [ "$1" = "$2" ] || { echo "expected \"$2\", got \"$1\""; return 1; }; }
 get() { zfs get -Hp -o value "$1" "$2"; }
 # Only a send stream keeps the GUID of a snapshot.
 streamed() { is "$(get guid "$2")" "$(get guid "$1" || echo missing)"; }

@@ -16,6 +16,7 @@ import {
   stockDaemon70,
   stockIncus,
   stockLxd,
+  stockVariables,
 } from '../debian.mjs';
 import { fetchRestic, isNewEnough, RESTIC, RESTIC_MIN } from '../restic.mjs';
 import { cache, isDebianRoot, NEWER_QEMU, root } from './place.mjs';
@@ -51,10 +52,9 @@ const STEPS = {
   'stock programs'() {
     if (!isDebian()) return {};
     const [incus, client70, lxd] = [stockIncus(cache, say), stockClient70(cache, say), stockLxd(cache, say)];
-    const paths = incus && { INCUS_STOCK_CLIENT: incus.client, INCUS_STOCK_DAEMON: incus.daemon, INCUS_STOCK_LIBRARIES: incus.libraries };
     const wanted = { 'the comparisons with stock Incus': incus, 'the tests with the 7.0 client': client70, 'the move from LXD': lxd };
     return {
-      environment: { ...paths, INCUS_STOCK_CLIENT_70: client70 ?? '' },
+      environment: { ...stockVariables(incus), INCUS_STOCK_CLIENT_70: client70 ?? '' },
       unavailable: Object.entries(wanted).flatMap(([tests, found]) => (found ? [] : [`${tests} (no packages for this host)`])),
     };
   },
