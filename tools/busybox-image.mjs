@@ -1,6 +1,7 @@
 /**
  * Makes a small container image from the distribution's static BusyBox: `busybox-image.mjs DIR [--fake]` writes
- * DIR/image.tar.xz, a unified image. With `--fake` the program itself is left out: the fake driver runs nothing.
+ * DIR/image.tar.xz, a unified image, and prints its path. With `--fake` it writes DIR/image.tar without the program: the fake driver
+ * runs nothing, and a user without root may lack BusyBox and xz.
  */
 import { spawnSync } from 'node:child_process';
 import { chmodSync, copyFileSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -71,4 +72,6 @@ writeFileSync(
     templates: { '/etc/hostname': { when: ['create', 'copy', 'rename'], template: 'hostname.tpl' } },
   }),
 );
-packReproducibly(join(target, 'tree'), join(target, 'image.tar.xz'), ['metadata.yaml', 'rootfs', 'templates'], ['-I', 'xz -0']);
+const image = join(target, mode === '--fake' ? 'image.tar' : 'image.tar.xz');
+packReproducibly(join(target, 'tree'), image, ['metadata.yaml', 'rootfs', 'templates'], mode === '--fake' ? [] : ['-I', 'xz -0']);
+console.log(image);

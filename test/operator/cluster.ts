@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { markedVma } from '../fixtures/images/foreign-guests.js';
@@ -52,7 +52,7 @@ export class OperatedCluster {
   private async fill(): Promise<void> {
     chmodSync(this.work, 0o711);
     mkdirSync(join(this.work, SHARED_POOL), { mode: 0o711 });
-    execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), this.work, ...(this.isReal ? [] : ['--fake'])]);
+    const image = execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), this.work, ...(this.isReal ? [] : ['--fake'])]);
     writeFileSync(join(this.work, PROXMOX_FILE), markedVma());
     const sources = MEMBERS.map((member) => `--member-config ${member}:source=$PWD/${SHARED_POOL}`);
     for (const command of [
@@ -65,7 +65,7 @@ export class OperatedCluster {
       // Far longer than a round, and shorter than a jump of a clock.
       'profile set default snapshots.expiry=1d',
       'project create team -c features.images=false -c features.profiles=false',
-      'image import image.tar.xz --alias tiny',
+      `image import ${basename(image.toString().trim())} --alias tiny`,
     ])
       await this.output(MEMBERS[0], command);
     const listed = await this.api(MEMBERS[0]).get<{ server_name: string; url: string }[]>('/1.0/cluster/members?recursion=1');

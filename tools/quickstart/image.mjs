@@ -10,8 +10,8 @@ export function importImage(daemon) {
   if (daemon.lines(['image', 'list', ALIAS, '--format', 'csv']).length > 0) return ALIAS;
   say('Making a small image from BusyBox and importing it');
   const work = join(daemon.dir, 'image');
-  run(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), work, ...(daemon.isReal ? [] : ['--fake'])]);
-  daemon.incus(['image', 'import', join(work, 'image.tar.xz'), '--alias', ALIAS]);
+  const { stdout } = run(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), work, ...(daemon.isReal ? [] : ['--fake'])]);
+  daemon.incus(['image', 'import', stdout.trim(), '--alias', ALIAS]);
   rmSync(work, { recursive: true, force: true });
   return ALIAS;
 }

@@ -128,7 +128,7 @@ test.each([
   expect(compressionError(commandLine)).toBe(problem);
 });
 
-test.each(['none', 'gzip', 'xz -0'])(
+testUnless(lacks('xz')).each(['none', 'gzip', 'xz -0'])(
   'a file that cannot be written is named as the cause, with the compression %s',
   async (compression) => {
     // More than the pipes hold, so that the programs are still writing.
