@@ -8,3 +8,5 @@ export const cache = process.env.INCUS_TEST_CACHE ?? (isRoot() ? '/var/cache/inc
 export const isDebianRoot = isRoot() && isDebian();
 /** The suites that repeat the VM tests on a newer QEMU, with the Debian suite that has that version. */
 export const NEWER_QEMU = { 'qemu-10': 'trixie', 'qemu-11': 'forky' };
+/** Gives a process its own network and mount namespaces: tests do not disturb each other, and nothing they send leaves the host. */
+export const OWN_NETWORK = ['unshare', '--net', '--mount', '--propagation=private', 'sh', 'tools/own-network.sh'];

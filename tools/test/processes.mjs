@@ -8,13 +8,11 @@ import { DIRECTORIES } from '../../jest.config.mjs';
 import { isAmong } from './files.mjs';
 import { readProgress } from './jest/progress.mjs';
 import { Leftovers } from './leftovers.mjs';
-import { root } from './place.mjs';
+import { OWN_NETWORK, root } from './place.mjs';
 import { failure } from './results.mjs';
 
 /** @import { Result } from './results.mjs' */
 
-/** Gives a process its own network and mount namespaces: tests do not disturb each other, and nothing they send leaves the host. */
-const OWN_NETWORK = ['unshare', '--net', '--mount', '--propagation=private', 'sh', 'tools/own-network.sh'];
 /** How long a process may take to exit after its tests. One that takes longer waits for something that a test left open. */
 const EXIT_MS = 60_000;
 /** Not SIGABRT, with which Node also ends a test that takes all memory. */

@@ -4,7 +4,7 @@
  */
 import { DIRECTORIES } from '../../jest.config.mjs';
 import { newerQemu } from '../debian.mjs';
-import { cache, NEWER_QEMU } from './place.mjs';
+import { cache, NEWER_QEMU, OWN_NETWORK } from './place.mjs';
 
 /** `npm run check`, `npm test`, `.ci/run` and `npm run test:all`. Each tier includes those before it. */
 export const TIERS = /** @type {const} */ (['check', 'test', 'ci', 'all']);
@@ -82,6 +82,12 @@ const inGuest = (name, args, file, ...sources) => ({
   ...byScript(`guest/${name}`, `test/storage/run.mjs ${args}`, [`test/storage/${file}`], ['test/storage/', ...sources.flat()]),
   needs: [...HOST, 'emulated hosts'],
   cores: 'one',
+});
+/** The random operator, with the seed of the run. @type {(name: string, args: string) => Suite} */
+const operator = (name, args) => ({
+  ...{ name: `operator/${name}`, tier: 'all', needs: HOST, needsRoot: true, cores: 'one' },
+  sources: ['test/operator/', ...INSTANCES, ...STORAGE, ...CLUSTER],
+  command: [...OWN_NETWORK, ...script('test:operator', '--', ...args.split(' '))],
 });
 /** `npm test` as a stranger runs it, on a plain Debian. @type {(node: number, args: string) => Suite} */
 const checkout = (node, args) => ({
@@ -164,6 +170,9 @@ export const SUITES = [
     ...variant(name, VM_TESTS, VMS, 'other QEMUs'),
     path: () => newerQemu(cache, suite),
   })),
+
+  operator('fake', '--steps 1000'),
+  operator('real', '--real --steps 300'),
 
   checkout(20, '--from shallow-clone'),
   checkout(22, '--from tarball --no-root'),
