@@ -1,13 +1,14 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test } from '@jest/globals';
+import { afterAll, expect } from '@jest/globals';
+import { lacks, testUnless } from '../../../../../test/fixtures/skip.js';
 import { probeDisk } from './disk-list.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'disk-list-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test.each([
+testUnless(lacks('wipefs')).each([
   ['zeros', Buffer.alloc(0), []],
   ['the boot code that wipefs leaves', Buffer.alloc(440, 0x90), []],
   ['no zeros', Buffer.alloc(4096, 'ciphertext'), ['unknown data, which may be encrypted']],
