@@ -55,7 +55,7 @@ const host: LxcHost = {
   binfmtNamespaced: true,
 };
 const files = {
-  ...{ sidecarPath: '/lib/incus-sidecar', runDir: '/run/incus', logFile: '/log/c1/lxc.log', consoleLogFile: '/log/c1/console.log' },
+  ...{ sidecarPath: '/lib/incus-sidecar', runDir: '/run/incus', consoleLogFile: '/log/c1/console.log' },
   seccompProfile: '/run/incus/c1/seccomp',
 };
 
@@ -67,8 +67,6 @@ function render(changes: Partial<ContainerSpec> = {}, input: Partial<LxcConfigIn
 
 test('a default unprivileged container gets the full base configuration', () => {
   expect(render()).toEqual([
-    'lxc.log.file = /log/c1/lxc.log',
-    'lxc.log.level = warn',
     'lxc.console.logfile = /log/c1/console.log',
     'lxc.console.size = auto',
     'lxc.console.rotate = 1',

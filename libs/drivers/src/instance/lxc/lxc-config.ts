@@ -40,7 +40,6 @@ export interface Lxcfs {
 export interface LxcFiles {
   readonly sidecarPath: string;
   readonly runDir: string;
-  readonly logFile: string;
   readonly consoleLogFile: string;
   /** Undefined when the container has no system call policy. */
   readonly seccompProfile: string | undefined;
@@ -98,7 +97,7 @@ type Line = readonly [key: string, value: string];
 export function renderLxcConfig(input: LxcConfigInput): string {
   const { spec, host, files } = input;
   const lines: Line[] = [
-    ...logLines(spec, files),
+    ...consoleLines(spec, files),
     ...baseLines(spec, host),
     ...hookLines(spec, files),
     ...bpffsLines(spec, files),
@@ -125,12 +124,9 @@ function oneLine(key: string, value: string): string {
   return value;
 }
 
-function logLines({ init, config }: ContainerSpec, files: LxcFiles): Line[] {
+function consoleLines({ init, config }: ContainerSpec, files: LxcFiles): Line[] {
   const isApplication = init.application !== undefined;
   return [
-    ['lxc.log.file', files.logFile],
-    // See `exitStatusIn`.
-    ['lxc.log.level', isApplication ? 'info' : 'warn'],
     // Written as it comes, kept to this size (`auto` is 128 KiB) and one older file: readable without asking the monitor.
     ['lxc.console.logfile', files.consoleLogFile],
     ['lxc.console.size', isApplication ? String(outputLimits(config).fileBytes) : 'auto'],

@@ -1,8 +1,19 @@
 import { readFile } from 'node:fs/promises';
 import { ifPresent } from '../../host/files/if-present.js';
+import { parseRawLxc } from './lxc-config.js';
 
 /** How much of the end of a log is searched for errors, in bytes. */
 const LOG_TAIL_BYTES = 256 * 1024;
+
+/** `lxc.log.level` also takes the position in this list. */
+const LEVELS = ['trace', 'debug', 'info', 'notice', 'warn', 'error', 'crit', 'alert', 'fatal'];
+
+/** The level that `raw.lxc` sets, or else the lowest one that the daemon reads: see {@link exitStatusIn}. */
+export function logLevelOf(config: Readonly<Record<string, string>>, isApplication: boolean): string {
+  const [, value = ''] = parseRawLxc(config['raw.lxc'] ?? '').findLast(([key]) => key === 'lxc.log.level') ?? [];
+  const wanted = value.replace(/["']/g, '').toLowerCase();
+  return LEVELS.find((name, at) => wanted === name || wanted === String(at)) ?? (isApplication ? 'info' : 'warn');
+}
 
 /** Lines of an LXC log at level ERROR, without the repeated name and time: what a user needs to see. */
 export function errorsIn(log: string): string[] {

@@ -13,7 +13,7 @@ import { interceptionPolicy, interceptionRules } from './interception.js';
 import { mountedDeviceRules } from './device-access.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
 import { cgroupSettings } from './lxc-limits.js';
-import { errorsIn, readLog, toolErrorsIn } from './lxc-log.js';
+import { errorsIn, logLevelOf, readLog, toolErrorsIn } from './lxc-log.js';
 import { OutputLog, outputLimits } from './output-log.js';
 import { seccompProfile } from './seccomp-profile.js';
 import { applicationFilesOf } from './application-files.js';
@@ -34,6 +34,7 @@ export interface LxcPaths {
 export interface InstanceFiles extends LxcFiles {
   readonly dir: string;
   readonly config: string;
+  readonly logFile: string;
   readonly filterCache: string;
   /** Exists if the container was started with system call interception. The sidecar knows these names too. */
   readonly interceptPolicy: string;
@@ -114,12 +115,14 @@ async function tryToStart(
     application === undefined || spec.sharedNetwork !== undefined ? undefined : dhcpCommand(paths.sidecarPath, application, spec);
   if (application !== undefined && networkCommand !== undefined) await saveDhcpCommand(application, networkCommand);
   writeFileSync(files.config, renderLxcConfig({ ...input, networkCommand }), { mode: 0o640 });
-  const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config] as const;
+  // Not in the configuration: with `lxc.log.file` there, the tool of LXC 6.0.4 leaves the log empty.
+  const log = ['--logfile', files.logFile, '--logpriority', logLevelOf(spec.config, application !== undefined)];
+  const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config, ...log] as const;
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' };
   // An abort does not kill the tool: its forked children would still start the container.
   const { exitCode, stderr } = await run([...tool], { env, timeoutMs: START_WAIT_MS });
   if (exitCode === 0) return undefined;
-  // What goes wrong before there is a log, such as a configuration that does not parse, is only on stderr.
+  // What goes wrong before there is a log is only on stderr.
   await writeFile(files.startLog, stderr, { mode: 0o640 });
   const complaint = application === undefined ? '' : await dhcpComplaint(application);
   return { exitCode, stderr, errors: [...(complaint === '' ? [] : [complaint]), ...(await startErrors(files))] };

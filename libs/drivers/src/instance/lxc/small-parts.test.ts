@@ -6,7 +6,7 @@ import { configuredHaltSignal, haltSignal, haltSignalFor, signalNumber } from '.
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
 import { liveMountOptions } from './lxc-devices.js';
 import { kernelAtLeast } from './lxc-host.js';
-import { errorsIn, toolErrorsIn } from './lxc-log.js';
+import { errorsIn, logLevelOf, toolErrorsIn } from './lxc-log.js';
 import { seccompProfile } from './seccomp-profile.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { NicSpec } from '../spec/nic.js';
@@ -92,6 +92,15 @@ describe('reasons in logs', () => {
       'lxc c1 20261122023945.881 ERROR    start - ../src/lxc/start.c:f:12 - Failed',
     ].join('\n');
     expect(errorsIn(log)).toEqual(['network: No such file or directory - Failed to attach', 'start: Failed']);
+  });
+
+  test.each([
+    ['', false, 'warn'],
+    ['', true, 'info'],
+    ['lxc.log.level = error\nlxc.log.level = "DEBUG"', false, 'debug'],
+    ['lxc.log.level=0', true, 'trace'],
+  ])('with raw.lxc %j, and as an application: %s, LXC logs at level %s', (raw, isApplication, level) => {
+    expect(logLevelOf({ 'raw.lxc': raw }, isApplication)).toBe(level);
   });
 
   test('errors on stderr are reported when there is no log yet', () => {
