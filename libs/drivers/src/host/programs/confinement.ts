@@ -1,6 +1,6 @@
 /** What a program that handles data from outside may do, and the options of `incus-sidecar sandbox` that enforce it (decision 70). */
 import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 
 /** Debian and systemd give these IDs to nobody, and a container with 65,536 IDs has them. So no such program can signal a different kind. */
 export const USERS = { root: 0, reader: 65_520, skopeo: 65_521, lego: 65_522, s3: 65_523 } as const;
@@ -55,17 +55,26 @@ const NETWORK = [
 ];
 const HIDDEN = ['/proc', '/sys', '/dev', '/run'];
 
+/** A program in PREFIX/bin, such as one from conda, loads its libraries from PREFIX/lib. */
+function librariesOf(program: string, ownFolders: readonly string[]): string[] {
+  const libraries = resolve(program, '../../lib');
+  const isShown = SYSTEM.some((path) => `${libraries}/`.startsWith(`${path}/`));
+  const hasOwnFiles = ownFolders.some((path) => `${path}/`.startsWith(`${libraries}/`));
+  return basename(dirname(program)) !== 'bin' || isShown || hasOwnFiles ? [] : [libraries];
+}
+
 /** @param ownFolders Those of the daemon. */
 export function sandboxOptions(confinement: Confinement, program: string, ownFolders: readonly string[]): string[] {
   const { user, capabilities = [], network = false, unixSockets = false, reads = [], host } = confinement;
   const each = (option: string, paths: readonly string[] = []): string[] => [...new Set(paths.map((path) => `${option}=${resolve(path)}`))];
   const mask = [...new Set(capabilities)].reduce((bits, name) => bits + 2 ** CAPABILITIES[name], 0);
+  const system = [...SYSTEM, ...(network ? NETWORK : []), ...(host === undefined ? [] : ['/etc', '/boot'])];
   return [
     ...[`user=${USERS[user]}:${user === 'root' ? 0 : NOBODY}`, `capabilities=${mask}`],
     ...(network ? ['network'] : []),
     ...(unixSockets ? ['unix-sockets'] : []),
     ...(host === undefined ? [] : [`host=${host}`, ...each('hide', [...HIDDEN, ...ownFolders])]),
-    ...each('read', [...SYSTEM, ...(network ? NETWORK : []), ...(host === undefined ? [] : ['/etc', '/boot']), program, ...reads]),
+    ...each('read', [...system, program, ...librariesOf(program, ownFolders), ...reads]),
     ...[...each('write', confinement.writes), ...each('own', confinement.owns), ...each('tree', confinement.trees)],
   ];
 }

@@ -67,6 +67,16 @@ describeIf(process.getuid?.() === 0 && sandbox.sidecar !== '', 'needs root and t
     expect([readFileSync(at('owned/file'), 'utf8'), statSync(at('token')).uid]).toEqual(['new\n', 0]);
   });
 
+  test('outside /usr reaches the libraries of its prefix, unless files of the daemon are among them', async () => {
+    for (const name of ['bin', 'lib/incus', 'etc']) mkdirSync(at(`prefix/${name}`), { recursive: true });
+    for (const name of ['lib', 'etc']) writeFileSync(at(`prefix/${name}/file`), name);
+    writeFileSync(at('prefix/bin/program'), `#!/bin/sh\ncat ${at('prefix/lib/file')} ${at('prefix/etc/file')}\n`, { mode: 0o755 });
+    const seen = async (): Promise<string> => (await run([at('prefix/bin/program')], { confinement: { user: 'reader' } })).stdout;
+    expect(await seen()).toBe('lib');
+    sandbox.ownFolders = [at('prefix/lib/incus')];
+    expect(await seen()).toBe('');
+  });
+
   test('cannot leave with the capabilities of tar', async () => {
     await expectOnly(
       { user: 'root', capabilities: WRITES_TREES, reads: [at('readable')], writes: [at('writable')] },
