@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { compareSnapshots } from './compare-snapshots.js';
+import { compareSnapshots, snapshotTime } from './compare-snapshots.js';
 
 interface Snapshot {
   readonly name: string;
@@ -33,4 +33,9 @@ test('snapshots older than the newest common one can be skipped, unless they dif
   const source = [at('a', 1), at('b', 2), at('c', 3), at('d', 4)];
   expect(compare(source, [at('c', 3)], true)).toEqual({ missing: ['d'], extra: [] });
   expect(compare(source, [at('b', 1), at('c', 3)], true)).toEqual({ missing: ['b', 'd'], extra: ['b'] });
+});
+
+test('a snapshot that is taken at a whole second differs from a later one in that second', () => {
+  const takenAt = (ms: number): Snapshot[] => [{ name: 'a', createdAt: snapshotTime(ms) }];
+  expect(compare(takenAt(5_000), takenAt(5_400), false)).toEqual({ missing: ['a'], extra: ['a'] });
 });

@@ -25,6 +25,9 @@ export const NO_DIFFERENCE: SnapshotDifference<never> = { missing: [], extra: []
 /** Stock servers and older releases send the times of instance snapshots in whole seconds. */
 const isSameTime = (a: number, b: number): boolean => a === b || a === b - (b % 1000) || b === a - (a % 1000);
 
+/** The time of a snapshot that is taken now. It is never a whole second, which would match every other time in that second. */
+export const snapshotTime = (nowMs: number): string => new Date(nowMs % 1000 === 0 ? nowMs + 1 : nowMs).toISOString();
+
 /** Decides which snapshots a refresh copies and deletes. Two are the same when they have the same name and time. */
 export function compareSnapshots<S extends Snapshot>(
   source: readonly S[],

@@ -13,7 +13,7 @@ import { nextSnapshotName } from './snapshot-name.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import type { Step } from '../../changes/step.js';
-import type { SnapshotDifference } from './compare-snapshots.js';
+import { type SnapshotDifference, snapshotTime } from './compare-snapshots.js';
 import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
 
 /** A snapshot as a request describes it. */
@@ -181,7 +181,7 @@ export class Snapshots {
     kind.checkTaking(owner, wanted);
     // A directory without a row is left for the operator: with a journal record, recovery would remove it.
     if (this.isStored(kind, owner, name) || (await kind.isOnDisk(owner, name))) throw kind.nameTaken(owner, name, 'take');
-    const createdAt = clock.timestamp();
+    const createdAt = snapshotTime(clock.nowMs());
     const rows = (tx: Tx): Promise<void> => kind.insertRow(tx, caller, owner, { ...wanted, createdAt });
     await kind.withRecords(owner, { action: 'take', name }, (records) =>
       this.changes.run([{ records, apply: () => kind.copy(caller, owner, wanted, signal), rows }]),
