@@ -1,7 +1,7 @@
 /** Names, shared networks and published ports of application containers on mesh networks. */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
@@ -176,7 +176,12 @@ test('a plan names the ports that are taken, and chooses and keeps a free one', 
 });
 
 test('a container shares the network of a different one, which can restart', async () => {
-  launched('side', { 'oci.network': 'instance:shop-web', 'environment.PORT': '81' });
+  ours('storage', 'volume', 'create', 'default', 'side');
+  const data = { type: 'disk', pool: 'default', source: 'side', path: '/data' };
+  launched('side', { 'oci.network': 'instance:shop-web', 'environment.PORT': '81' }, { data });
+  expect(inside('side', 'touch /new /data/new; stat -c %u:%g /bin /new /data/new')).toBe('0:0\n0:0\n0:0');
+  expect(statSync(join(daemon.dir, 'storage-pools/default/containers/side/rootfs/new')).uid).toBe(0);
+  expect(readFileSync('/proc/self/mounts', 'utf8')).not.toContain('/devices/side/rootfs');
   await serves('shop-web', 'http://127.0.0.1:81/cgi-bin/peer');
   expect(inside('side', 'hostname; ls /sys/class/net')).toBe('www.example\neth0\neth1\nlo');
   expect(lookup('side', 'db')).toEqual([DB]);

@@ -12,7 +12,7 @@ import type { CgroupSetting } from './lxc-limits.js';
 import { INIT_PATH } from './application-files.js';
 import { outputLimits } from './output-log.js';
 import { hostnameOf } from './application-names.js';
-import { needsHostSysfs, sharedNetworkLines } from './shared-network.js';
+import { needsHostSysfs, sharedNetworkLines, sharesUsers } from './shared-network.js';
 import { bpffsArguments, delegatesBpf } from './bpf-delegation.js';
 
 /** The facts about the host that the configuration depends on. They are passed in, so that rendering is pure. */
@@ -255,7 +255,7 @@ function limitLines({ host, limits, cpuset }: LxcConfigInput): Line[] {
 }
 
 function rootLines(spec: ContainerSpec): Line[] {
-  const options = [...(spec.rootReadonly ? ['ro'] : []), ...(spec.privileged ? [] : ['idmap=container'])];
+  const options = [...(spec.rootReadonly ? ['ro'] : []), ...(spec.privileged || sharesUsers(spec) ? [] : ['idmap=container'])];
   const lines: Line[] = [['lxc.rootfs.path', `dir:${spec.rootfsPath}`]];
   if (options.length > 0) lines.push(['lxc.rootfs.options', options.join(',')]);
   return lines;

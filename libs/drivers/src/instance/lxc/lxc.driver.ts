@@ -70,7 +70,7 @@ import { NicHostSide } from '../nics/nic-host-side.js';
 import { hasOtherEnd } from '../nics/nic-traffic.js';
 import { readRunRecord, type RunRecord } from '../run-record.js';
 import type { Helper, RunningContainer } from './running-container.js';
-import { requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
+import { mappedRootOf, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
 import { DhcpClient } from './dhcp-client.js';
@@ -166,13 +166,16 @@ export class LxcDriver
       const present: MountSpec[] = [];
       for (const mount of spec.mounts) present.push(await withHostPath(this.paths, spec, mount));
       const mounts = await withReachableSources({ ...spec, mounts: present }, this.paths.devicesDir);
-      await this.sources.protect({ ...spec, mounts });
-      for (const mount of mounts) await this.sources.make(mount);
+      const root = mappedRootOf({ ...spec, sharedNetwork }, this.paths);
+      const sources = root === undefined ? mounts : [root, ...mounts];
+      await this.sources.protect({ ...spec, mounts: sources });
+      for (const mount of sources) await this.sources.make(mount);
       const [{ application }, own] = [spec.init, applicationFilesOf(this.paths, spec.key)];
       await withGivenFiles(join(this.paths.devicesDir, spec.key), spec, async (given) => {
         const staged = { ...spec, mounts: [...mounts, ...given], sharedNetwork };
         const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
-        const resolved = { ...prepared, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
+        const rootfsPath = root?.source ?? spec.rootfsPath;
+        const resolved = { ...prepared, rootfsPath, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
         await withStartAdditions(this.paths, facts, resolved, (host, complete) =>
           startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
         );
@@ -185,7 +188,7 @@ export class LxcDriver
       const container = this.adopt(spec, record);
       await container.interception?.ensure();
       if (oomPriorityOf(spec.config) !== 0) await setOomPriority(facts.cgroups, container, oomPriorityOf(spec.config));
-      for (const mount of mounts) await this.sources.mounted(mount);
+      for (const mount of sources) await this.sources.mounted(mount);
       await this.hostSide(spec).started(spec.nics, record.init.pid);
       for (const nic of spec.nics) await this.limitsOf(spec).set(nic, undefined);
       await this.proxies.follow(spec.key, record.init, spec.proxies);
