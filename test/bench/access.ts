@@ -5,13 +5,12 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
-import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { deviceLogin } from '../fixtures/device-login.js';
 import { freePort } from '../fixtures/free-port.js';
 import { startOidcProvider } from '../fixtures/oidc-provider.js';
-import { writeResult } from './results.js';
+import { conditions, writeResult } from './results.js';
 
 const INSTANCES = 1000;
 const VISIBLE = 100;
@@ -107,10 +106,9 @@ async function main(): Promise<void> {
       .slice(1)
       .map(({ name }) => `A ${name}`)
       .join(' | ')} | Target |`;
-    const date = new Date().toISOString().slice(0, 10);
     const text = `## Rights
 
-${INSTANCES} instances, of which the program and the person may use ${VISIBLE}, by a role on each. Written by \`npm run bench:access\`, ${date}, load ${loadavg()[0]?.toFixed(1)}.
+${INSTANCES} instances, of which the program and the person may use ${VISIBLE}, by a role on each. Written by \`npm run bench:access\`. ${conditions()}
 
 ${title}
 |---|---|---|---|---|

@@ -32,7 +32,7 @@ const { values: flags } = parseArgs({
   options: {
     only: { type: 'string', default: SECTIONS.join(',') },
     seconds: { type: 'string', default: '5' },
-    rounds: { type: 'string', default: '7' },
+    rounds: { type: 'string', default: '3' },
     members: { type: 'string', default: '20' },
     instances: { type: 'string', default: '5000' },
     'no-write': { type: 'boolean', default: false },

@@ -5,12 +5,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
-import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { type ApiRequest, LIST_REQUESTS, type ListRequest, SET_UP } from './list-requests.js';
 import { LIST_RULES, type ListRules } from './list-rules.js';
-import { writeResult } from './results.js';
+import { conditions, writeResult } from './results.js';
 
 const ROUNDS = 5;
 const HOLD_MAX_MS = 100;
@@ -132,6 +131,6 @@ if (word === '') {
   const head = '| List | Entries | CPU ms at a tenth | CPU ms | Longest hold, ms |\n|---|--:|--:|--:|--:|';
   writeResult(
     'lists',
-    `## Long lists\n\nCPU time of the daemon's main thread. Medians of ${ROUNDS} rounds on ${cpus()[0]?.model ?? 'an unknown CPU'}, Node ${process.version}.\n\n${head}\n${rows.join('\n')}`,
+    `## Long lists\n\nWritten by \`npm run bench:lists\`: CPU time of the daemon's main thread. Medians of ${ROUNDS} rounds. ${conditions()}\n\n${head}\n${rows.join('\n')}`,
   );
 }

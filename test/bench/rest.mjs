@@ -27,15 +27,20 @@ export async function processorAtRest(pids, { settleMs = 25_000, measureMs = 30_
   return starts.map(({ pid, before }) => ((processorTime(pid) - before) / 1e6 / measureMs) * 100);
 }
 
-/** Waits for the background work that an earlier measurement has left, such as deletions and spare copies; at most half a minute. */
+/**
+ * Waits for the background work that an earlier measurement has left, such as deletions and spare copies; at most half a minute.
+ * @returns The idle share of the CPU time in the last half second.
+ */
 export async function untilQuiet() {
   const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
   spawnSync('sync');
-  for (let tries = 0; tries < 60; tries++) {
+  let idle = 0;
+  for (let tries = 0; tries < 60 && idle <= 0.85; tries++) {
     const before = idleMs();
     await pause(500);
-    if (idleMs() - before > 0.85 * 500 * cpus().length) return;
+    idle = (idleMs() - before) / (500 * cpus().length);
   }
+  return Math.min(idle, 1);
 }
 
 /** A loop device in memory. The kernel's counters show how much a real disk would have to write. */

@@ -3,13 +3,12 @@
  * test/bench/results/daemon.md and, from it, docs/reference/performance.md (`--no-write` only prints). `--quick` leaves out the thousand instances and the full Debian;
  * `--only create,files` runs just those sections (see SECTIONS) and only prints. `--against FOLDER` puts another checkout of
  * ours, built, in the place of the stock daemon: what a change costs, measured in one run; `--times 5` repeats each
- * measurement five times as often, for differences of a few percent. `--all` goes on with the other
- * benchmarks of docs/reference/performance.md that run on the host, more than an hour in all on two cores.
+ * measurement five times as often, for differences of a few percent.
  */
 import { execFile, spawn, spawnSync } from 'node:child_process';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent } from 'node:http';
-import { cpus, loadavg, release, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { WebSocket } from 'ws';
@@ -17,6 +16,7 @@ import { stockClient70, stockDaemon70 } from '../../tools/debian.mjs';
 import { Daemon, median, timed } from './bench-daemon.mjs';
 import { fullServer } from './full-server.mjs';
 import { CountedDisk, processorAtRest, untilQuiet, writtenPerChange } from './rest.mjs';
+import { conditionsWhenQuiet, writeResult } from './result-files.mjs';
 
 /**
  * @import { StockPrograms } from '../../tools/debian.mjs'
@@ -29,7 +29,6 @@ const { values: flags } = parseArgs({
     'no-write': { type: 'boolean' },
     only: { type: 'string' },
     against: { type: 'string' },
-    all: { type: 'boolean' },
     times: { type: 'string', default: '1' },
   },
 });
@@ -53,7 +52,7 @@ const SECTIONS = [
 const sections = chosenSections();
 const times = Number(flags.times);
 if (!Number.isInteger(times) || times < 1) throw new Error(`--times needs a positive whole number, not "${flags.times}"`);
-const loadAtStart = loadavg()[0] ?? 0;
+const conditions = await conditionsWhenQuiet();
 const cache = process.env.INCUS_TEST_CACHE ?? '/var/cache/incus-ts-tests';
 const other = flags.against === undefined ? stockDaemon() : checkout(resolve(flags.against));
 /** @type {{ label: string, unit: string, ours: number, theirs: number | undefined, target: string }[]} */
@@ -95,14 +94,7 @@ try {
 } finally {
   for (const daemon of daemons) await daemon.dispose().catch((error) => console.error(`clean-up: ${error.message}`));
 }
-if (!flags['no-write'] && !flags.only && !flags.against) write();
-const withOwnResult = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).scripts)
-  .map((script) => script.replace(/^bench:/, ''))
-  .filter((name) => existsSync(join(import.meta.dirname, `results/${name}.md`)));
-for (const more of flags.all ? withOwnResult : []) {
-  const args = ['run', '--silent', `bench:${more}`, '--', ...(flags['no-write'] ? ['--no-write'] : [])];
-  if (spawnSync('npm', args, { cwd: root, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
-}
+if (!flags.only && !flags.against) write();
 
 /** @returns {StockPrograms | undefined} */
 function stockDaemon() {
@@ -410,16 +402,15 @@ function write() {
   });
   const text = `## Daemon and client
 
-Written by \`npm run bench\`: our daemon and client beside stock Incus 7.0.2 in one run, taking turns, medians. ${cpus().length} cores with a load
-of ${loadAtStart.toFixed(1)} at the start, Linux ${release()}, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}. The targets are the project's own; a ratio below 1 is
+Written by \`npm run bench\`: our daemon and client beside stock Incus 7.0.2 in one run, taking turns, medians. ${conditions}
+The targets are the project's own; a ratio below 1 is
 faster for times and sizes, above 1 is faster for throughput.
 
 | What | Ours | Stock | Ratio | Target |
 |---|---|---|---|---|
 ${rows.join('\n')}
 `;
-  writeFileSync(join(root, 'test/bench/results/daemon.md'), text);
-  spawnSync(process.execPath, [join(root, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
+  writeResult('daemon', text);
 }
 
 /** @param {number} value */

@@ -83,6 +83,7 @@ const { values, positionals } = parseArgs({
     takeover: { type: 'string' },
     'zfs-peers': { type: 'boolean' },
     speed: { type: 'boolean' },
+    'no-write': { type: 'boolean' },
   },
 });
 const kinds = positionals.length > 0 ? positionals : ['zfs', 'lvm', 'lvm-thick'];

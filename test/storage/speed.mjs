@@ -1,19 +1,19 @@
 /** `npm run test:storage -- --speed [KIND...]`: the times of speed.sh as a section of docs/reference/performance.md. */
-import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
-import { availableParallelism, loadavg } from 'node:os';
 import { join } from 'node:path';
 import { stockIncus } from '../../tools/debian.mjs';
+import { conditionsWhenQuiet, writeResult } from '../bench/result-files.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { speedInMachine } from './tour.mjs';
 
 /** @import { Timing } from './tour.mjs' */
 
-const root = join(import.meta.dirname, '../..');
-/** By the kinds of pools. The results of other combinations are only printed. */
+/**
+ * By the kinds of pools. The results of other combinations are only printed.
+ * @type {Map<string, { name: import('../bench/benchmarks.mjs').BenchmarkName, title: string, flags: string }>}
+ */
 const SECTIONS = new Map([
-  ['zfs lvm', { file: 'pools.md', title: 'ZFS and LVM', flags: '--speed' }],
-  ['ceph', { file: 'pools-ceph.md', title: 'Ceph', flags: '--speed ceph' }],
+  ['zfs lvm', { name: 'pools', title: 'ZFS and LVM', flags: '--speed' }],
+  ['ceph', { name: 'pools-ceph', title: 'Ceph', flags: '--speed ceph' }],
 ]);
 
 /**
@@ -23,6 +23,7 @@ const SECTIONS = new Map([
  */
 export async function compareSpeed(pools, modules) {
   stockIncus(cache);
+  const conditions = await conditionsWhenQuiet();
   /** @type {Map<string, { ours: number[], stock: number[] }>} */
   const times = new Map();
   /** @param {Timing} timing */
@@ -40,21 +41,18 @@ export async function compareSpeed(pools, modules) {
       `| ${what} | ${median(ours)} ms | ${median(stock)} ms | ${(median(ours) / median(stock)).toFixed(2)}x | ≤ 1x |`,
   );
   const kinds = pools.join(' ');
-  const { file, title, flags } = SECTIONS.get(kinds) ?? { file: undefined, title: kinds, flags: `--speed ${kinds}` };
+  const { name, title, flags } = SECTIONS.get(kinds) ?? { name: undefined, title: kinds, flags: `--speed ${kinds}` };
   const text = `## ${title}
 
-Written by \`npm run test:storage -- ${flags}\` on ${new Date().toISOString().slice(0, 10)}: our daemon beside stock Incus 6.0.4, with a BusyBox
-container, medians of ${rounds} turns. Both run in one emulated machine, so only the ratios carry over to real hardware. The host had
-${availableParallelism()} cores and a load of ${loadavg()[1]?.toFixed(1)}.
+Written by \`npm run test:storage -- ${flags}\`: our daemon beside stock Incus 6.0.4, with a BusyBox
+container, medians of ${rounds} turns. Both run in one emulated host, so only the ratios carry over to real hardware.
+${conditions}
 
 | What | Ours | Stock | Ratio | Target |
 |---|---|---|---|---|
 ${rows.join('\n')}
 `;
   console.log(text);
-  if (isDone && file !== undefined) {
-    writeFileSync(join(root, 'test/bench/results', file), text);
-    execFileSync(process.execPath, [join(root, 'tools/generate/performance.mjs')]);
-  }
+  if (isDone && name !== undefined) writeResult(name, text);
   return isDone;
 }

@@ -36,4 +36,5 @@ export const PREPARATIONS = [
   { name: 'Docker image', needs: ['container image'] },
   { name: 'emulated hosts', needs: ['container image'] },
   { name: 'Ansible', needs: ['test packages'] },
+  { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3'] },
 ];

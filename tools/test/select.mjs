@@ -77,8 +77,12 @@ export const needsOf = ({ needs, wants = [] }, tier) => (includes(tier, 'ci') ? 
  * @param {Tier} tier
  */
 export function preparationsFor(tasks, tier) {
-  if (tier === 'check') return [];
-  const needed = new Set(tasks.flatMap(({ suite }) => needsOf(suite, tier)));
+  return tier === 'check' ? [] : preparationsNamed(tasks.flatMap(({ suite }) => needsOf(suite, tier)));
+}
+
+/** Each comes after the preparations that it needs. @param {readonly string[]} names */
+export function preparationsNamed(names) {
+  const needed = new Set(names);
   // A set also iterates over what is added during the loop.
   for (const name of needed) for (const more of PREPARATIONS.find((step) => step.name === name)?.needs ?? []) needed.add(more);
   return PREPARATIONS.filter(({ name }) => needed.has(name));

@@ -1,0 +1,27 @@
+/** Records what a benchmark has measured, and under which conditions. */
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { cpus, release } from 'node:os';
+import { join } from 'node:path';
+import { untilQuiet } from './rest.mjs';
+
+const root = join(import.meta.dirname, '../..');
+
+/** Call it before the first measurement. The load average would show the benchmark before this one, so it reads the idle time. */
+export async function conditionsWhenQuiet() {
+  const idle = await untilQuiet();
+  const host = `${cpus().length} cores (${cpus()[0]?.model.replace(/\((R|TM)\)| Processor/g, '')}), ${(idle * 100).toFixed(0)} % idle at the start`;
+  return `${host}, Linux ${/^\d+\.\d+/.exec(release())?.[0]}, Node ${process.version}, ${new Date().toISOString().slice(0, 10)}.`;
+}
+
+/**
+ * Replaces a benchmark's section of docs/reference/performance.md. Only whole runs do that, so that no section mixes two runs.
+ * @param {import('./benchmarks.mjs').BenchmarkName} name
+ * @param {string} text
+ */
+export function writeResult(name, text) {
+  if (process.argv.includes('--no-write')) return;
+  writeFileSync(join(root, `test/bench/results/${name}.md`), `${text.trim()}\n`);
+  const { status } = spawnSync(process.execPath, [join(root, 'tools/generate/performance.mjs')], { stdio: 'inherit' });
+  if (status !== 0) throw new Error('Failed to write docs/reference/performance.md. Run "npm run gen"');
+}
