@@ -19,8 +19,8 @@ import {
 } from './host/daemon-place.js';
 import { renameTarget, unmountInside } from './files/file-systems.js';
 import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
+import { isWithin } from '@incus/base/paths.js';
 import { TakeoverJournal } from './files/journal.js';
-import { isWithin } from './files/move-files.js';
 import { setEphemeral, startAgain } from './host/running-instances.js';
 import { openPools, refuseBoundSnapshots, releasePools } from './host/open-pools.js';
 import { refuseOrphans } from './host/orphans.js';

@@ -20,6 +20,7 @@ import {
 import type { Store, View } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { openOrCreate, openRepository } from '@incus/drivers/restic/restic-upkeep.js';
+import { isWithin } from '@incus/base/paths.js';
 import { may } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import { projectObject } from '../access/entitlements.js';
@@ -127,8 +128,7 @@ export class BackupRepositoriesService {
     const path = resolve(given);
     const real = async (of: string): Promise<string> => (await ifPresent(realpath(of))) ?? join(await real(dirname(of)), basename(of));
     const own = await real(this.settings.paths.dir);
-    if (`${await real(path)}/`.startsWith(`${own}/`))
-      throw invalid(`A backup repository cannot be in the server's data directory ${quote(own)}`);
+    if (isWithin(await real(path), own)) throw invalid(`A backup repository cannot be in the server's data directory ${quote(own)}`);
     return path;
   }
 }

@@ -1,9 +1,9 @@
 import { existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, normalize, relative } from 'node:path';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { mountPointsBelow, readMounts, unmountFileSystem } from '@incus/drivers/host/disks/mount.js';
 import { change, type Finding, obstacle } from '@incus/db/takeover/finding.js';
-import { isWithin } from './move-files.js';
+import { isWithin } from '@incus/base/paths.js';
 import type { SourceServer } from '../host/source-server.js';
 
 /** For our database and log, the journal, and the source's log after the way back. */
@@ -64,7 +64,8 @@ export async function fileSystemFindings(
   const target = await renameTarget(real, dir);
   let mounted = await foreignMounts(real, databases.source);
   // Our state directory may be inside the source's.
-  if (own !== real) mounted = [...mounted.filter((point) => !isWithin(point, target ?? own)), ...(await foreignMounts(own, databases.own))];
+  if (own !== real)
+    mounted = [...mounted.filter((point) => !isWithin(point, normalize(target ?? own))), ...(await foreignMounts(own, databases.own))];
   const found = [...new Set(mounted)].map(mountInTheWay);
   if (target === undefined) {
     const beside = join(await highestFolder(real), 'incus');

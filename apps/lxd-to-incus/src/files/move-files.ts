@@ -1,11 +1,12 @@
 import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, normalize } from 'node:path';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { instanceKey } from '@incus/incusd-app/access/qualified-names.js';
 import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
 import { namesIn, POOL_DIRECTORIES, type TakeoverJournal } from './journal.js';
 import { TAKEN_OVER_PATCH } from '@incus/db/takeover/source-statements.js';
 import { instanceVolumes } from '@incus/db/takeover/source-volumes.js';
+import { isWithin } from '@incus/base/paths.js';
 
 /** Entries that only the source can use, or that our daemon creates again. */
 const SOURCE_OWN =
@@ -16,12 +17,10 @@ const MAY_BE_VOLUMES = ['images', 'backups'];
 /** What moves as a whole: images, backups, networks, certificates, and files of the operator. @param dir Ours, which may be in `from`. */
 const movedNames = (from: string, dir: string): string[] =>
   namesIn(from)
-    .filter((name) => !SOURCE_OWN.test(name) && !POOL_DIRECTORIES.includes(name) && !isWithin(dir, join(from, name)))
+    .filter((name) => !SOURCE_OWN.test(name) && !POOL_DIRECTORIES.includes(name) && !isWithin(normalize(dir), join(from, name)))
     .filter((name) => !MAY_BE_VOLUMES.includes(name) || !leadsToVolume(join(from, name)));
 
 const leadsToVolume = (path: string): boolean => lstatSync(path).isSymbolicLink() && readlinkSync(path).includes('/storage-pools/');
-
-export const isWithin = (path: string, folder: string): boolean => join(path, '/').startsWith(join(folder, '/'));
 
 /** Moves the content of our state directory aside: an empty installation, or the stock Incus that is taken over. */
 export function setAside(journal: TakeoverJournal, dir: string): string {

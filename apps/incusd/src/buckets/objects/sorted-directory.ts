@@ -1,6 +1,7 @@
 import { lstat, opendir } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { isWithin } from '@incus/base/paths.js';
 import { bytesOf } from '../protocol/s3-request.js';
 import { FOLDER_FILE, isMetaFile } from './object-names.js';
 
@@ -46,7 +47,7 @@ export function noteEntry(path: string, kind: 'file' | 'directory', exists: bool
 
 /** Drops what is cached of a directory and those below it. */
 export function forgetBelow(directory: string): void {
-  for (const known of cache.keys()) if (`${known}/`.startsWith(`${directory}/`)) cache.delete(known);
+  for (const known of cache.keys()) if (isWithin(known, directory)) cache.delete(known);
 }
 
 /** Returns a copy, because a listing may be iterating over the names. */

@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
+import { isWithin } from '@incus/base/paths.js';
 import { deviceNumber } from '../device-number.js';
 import { type MountEntry, readMounts } from './mount.js';
 import { SysTree } from '../resources/sys-tree.js';
@@ -18,7 +19,7 @@ export async function disksOf(path: string, tree = new SysTree()): Promise<strin
 }
 
 async function partsOf(path: string, tree: SysTree): Promise<string[]> {
-  const isAbove = ({ mountPoint }: MountEntry): boolean => mountPoint === '/' || path === mountPoint || path.startsWith(`${mountPoint}/`);
+  const isAbove = ({ mountPoint }: MountEntry): boolean => isWithin(path, mountPoint);
   // The longest one counts, and of those the last one mounted.
   const [mount] = (await readMounts())
     .filter(isAbove)

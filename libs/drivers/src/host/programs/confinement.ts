@@ -1,6 +1,7 @@
 /** What a program that handles data from outside may do, and the options of `incus-sidecar sandbox` that enforce it (decision 70). */
 import { existsSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
+import { isWithin } from '@incus/base/paths.js';
 
 /** Debian and systemd give these IDs to nobody, and a container with 65,536 IDs has them. So no such program can signal a different kind. */
 export const USERS = { root: 0, reader: 65_520, skopeo: 65_521, lego: 65_522, s3: 65_523 } as const;
@@ -58,8 +59,8 @@ const HIDDEN = ['/proc', '/sys', '/dev', '/run'];
 /** A program in PREFIX/bin, such as one from conda, loads its libraries from PREFIX/lib. */
 function librariesOf(program: string, ownFolders: readonly string[]): string[] {
   const libraries = resolve(program, '../../lib');
-  const isShown = SYSTEM.some((path) => `${libraries}/`.startsWith(`${path}/`));
-  const hasOwnFiles = ownFolders.some((path) => `${path}/`.startsWith(`${libraries}/`));
+  const isShown = SYSTEM.some((path) => isWithin(libraries, path));
+  const hasOwnFiles = ownFolders.some((path) => isWithin(path, libraries));
   return basename(dirname(program)) !== 'bin' || isShown || hasOwnFiles ? [] : [libraries];
 }
 

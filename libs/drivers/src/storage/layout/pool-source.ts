@@ -1,5 +1,6 @@
 import { realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { isWithin } from '@incus/base/paths.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import type { PoolSpec } from '../contract/specs.js';
 
@@ -14,5 +15,5 @@ const resolved = async (path: string): Promise<string> =>
 export async function isDaemonDirectory(pool: PoolSpec, source: string): Promise<boolean> {
   // The pool is at INCUS_DIR/storage-pools/NAME.
   const [real, place, ours] = await Promise.all([resolved(resolve(source)), resolved(pool.path), resolved(dirname(dirname(pool.path)))]);
-  return real !== place && `${real}/`.startsWith(`${ours}/`);
+  return real !== place && isWithin(real, ours);
 }

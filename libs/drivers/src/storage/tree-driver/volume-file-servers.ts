@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream';
+import { isWithin } from '@incus/base/paths.js';
 import { type FileServer, startFileServer } from '../../host/programs/file-server.js';
 import type { PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import { sourcePath } from '../layout/volume-layout.js';
@@ -23,7 +24,7 @@ export class VolumeFileServers {
 
   /** Ends the servers of all trees at and below a path, and resolves when they are gone. */
   async end(path: string): Promise<void> {
-    const ending = [...this.servers].filter(([, served]) => served === path || served.startsWith(`${path}/`));
+    const ending = [...this.servers].filter(([, served]) => isWithin(served, path));
     for (const [server] of ending) server.kill('SIGKILL');
     await Promise.allSettled(ending.map(([server]) => server.ended));
   }
