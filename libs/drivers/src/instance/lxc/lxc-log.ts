@@ -15,6 +15,9 @@ export function logLevelOf(config: Readonly<Record<string, string>>, isApplicati
   return LEVELS.find((name, at) => wanted === name || wanted === String(at)) ?? (isApplication ? 'info' : 'warn');
 }
 
+/** `lxc-start` writes these after every failure. */
+const CLOSING_LINE = / - (The container failed to start$|To get more details, run|Additional information can be obtained)/;
+
 /** Lines of an LXC log at level ERROR, without the repeated name and time: what a user needs to see. */
 export function errorsIn(log: string): string[] {
   const errors: string[] = [];
@@ -23,7 +26,7 @@ export function errorsIn(log: string): string[] {
     if (match === null) continue;
     // "../src/lxc/file.c:function:123 - message": where in LXC it happened is no help.
     const [, part = '', text = ''] = match;
-    errors.push(`${part}: ${text.replace(/^\S+:\d+ - /, '')}`);
+    if (!CLOSING_LINE.test(text)) errors.push(`${part}: ${text.replace(/^\S+:\d+ - /, '')}`);
   }
   return errors;
 }

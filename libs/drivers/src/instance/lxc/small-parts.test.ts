@@ -85,11 +85,13 @@ describe('CPU assignment', () => {
 });
 
 describe('reasons in logs', () => {
-  test('LXC errors are reported without their source location', () => {
+  test('LXC errors are reported without their source location and the closing lines of lxc-start', () => {
     const log = [
       'lxc-start c1 20261122023945.881 WARN     cgfsng - ../src/lxc/cgroups/cgfsng.c:fchowmodat:1619 - No such file or directory - x',
       'lxc-start c1 20261122023945.881 ERROR    network - ../src/lxc/network.c:f:12 - No such file or directory - Failed to attach',
       'lxc c1 20261122023945.881 ERROR    start - ../src/lxc/start.c:f:12 - Failed',
+      'lxc-start c1 20261122023945.882 ERROR    lxc_start - ../src/lxc/tools/lxc_start.c:main:306 - The container failed to start',
+      'lxc-start c1 20261122023945.882 ERROR    lxc_start - ../src/lxc/tools/lxc_start.c:main:309 - To get more details, run the container in foreground mode',
     ].join('\n');
     expect(errorsIn(log)).toEqual(['network: No such file or directory - Failed to attach', 'start: Failed']);
   });
