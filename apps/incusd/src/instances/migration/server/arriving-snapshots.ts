@@ -4,6 +4,7 @@ import { DISK_SIZE_KEY, type MigratedSnapshot, type MigrationHeader } from '@inc
 import { clock } from '../../../clock.js';
 import { offeredSnapshots } from '../../../storage/migration/negotiation.js';
 import { type Destination, staysStateful } from '../../core/arriving-state.js';
+import { snapshotTime } from '../../../storage/snapshots/compare-snapshots.js';
 
 /** The rows of the snapshots in a migration header, without their instance. @throws Fault `invalid` */
 export const arrivingSnapshots = (
@@ -15,7 +16,7 @@ export const arrivingSnapshots = (
     const { [DISK_SIZE_KEY]: _diskBytes, ...config } = snapshot.config;
     return {
       name: snapshot.name,
-      createdAt: timeOf(snapshot.createdAtS, snapshot.createdAtFractionMs) ?? clock.timestamp(),
+      createdAt: timeOf(snapshot.createdAtS, snapshot.createdAtFractionMs) ?? snapshotTime(clock.nowMs()),
       expiresAt: timeOf(snapshot.expiresAtS),
       stateful: staysStateful(snapshot, destination),
       description: '',
