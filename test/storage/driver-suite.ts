@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { existsSync, lstatSync, readdirSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync, rmSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
-import { WITH_CHECKSUMS } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { rsyncType, WITH_CHECKSUMS } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { FILE_TICK_MS } from '@incus/drivers/storage/transport/doubted-files.js';
 import { channelPair } from '../fixtures/channel-pair.js';
 import { Bed, ignore, never, noteOf, refOf } from './bed.js';
 import { disksGrow, disksTravel, machinesAreClones } from './disk-cases.js';
@@ -174,20 +175,59 @@ export const CASES: readonly Case[] = [
   { name: 'disks grow and are never cut off', run: disksGrow },
   { name: 'disks are copied with their snapshots, and travel to files and back', run: disksTravel },
   { name: 'volumes travel to another pool, and are refreshed there', run: travels },
+  { name: 'the second pass for a running container brings all that changed during the first', run: travelsTwice },
   { name: 'a pool is whole after a restart of the daemon and of the machine', run: survives },
   { name: 'a pool can have a disk of its own', needsLimits: true, needsDisks: true, run: livesOnDisk },
   { name: 'a full pool refuses, and stays as it was', needsLimits: true, needsDisks: true, run: refusesWhenFull },
 ];
 
+/** All versions have one time, as the files of NixOS or OSTree do. */
+async function writeUnseen(bed: Bed, volume: VolumeSpec, text: string): Promise<void> {
+  await bed.write(volume, text);
+  await utimes(bed.pathOf(volume, noteOf(volume)), 1, 1);
+}
+
+async function travelsTwice(bed: Bed): Promise<void> {
+  const volume = await bed.launch('c');
+  const target = { ...volume, diskName: 'arrived' };
+  await writeUnseen(bed, volume, 'old');
+  // rsync has listed the second file when it sends the first one.
+  await writeFile(bed.pathOf(volume, 'rootfs/large'), randomBytes(4 << 20));
+  await writeFile(bed.pathOf(volume, 'rootfs/vanishing'), 'soon gone');
+  const [here, there] = channelPair();
+  const order = { type: rsyncType(bed.pool), snapshots: [], refresh: false, signal: never };
+  const sinceMs = Date.now() - FILE_TICK_MS;
+  const onProgress = (bytes: number): void => {
+    if (bytes > 1 << 18) rmSync(bed.pathOf(volume, 'rootfs/vanishing'), { force: true });
+  };
+  const send = (isLast: boolean): Promise<void> =>
+    bed.driver.transfers.send(bed.pool, volume, {
+      ...order,
+      channel: here,
+      onProgress,
+      allowInconsistent: false,
+      ofTwo: { isLast, sinceMs },
+    });
+  const sendTwice = async (): Promise<void> => {
+    await send(false);
+    await writeUnseen(bed, volume, 'new');
+    await send(true);
+  };
+  await Promise.all([
+    sendTwice(),
+    bed.driver.transfers.receive(bed.pool, target, { ...order, channel: there, onProgress: ignore, twice: true }),
+  ]);
+  assert.equal(await bed.read(target), 'new');
+  assert.equal(existsSync(bed.pathOf(target, 'rootfs/vanishing')), false);
+}
+
 async function travels(bed: Bed): Promise<void> {
   const other = await Bed.make(bed.kind, bed.place, 'other');
   try {
     const volume = await bed.launch('c');
-    // The versions have one size and time, as the files of NixOS or OSTree can.
-    const write = (text: string): Promise<void> => bed.write(volume, text).then(() => utimes(bed.pathOf(volume, noteOf(volume)), 1, 1));
-    await write('old');
+    await writeUnseen(bed, volume, 'old');
     await bed.snapshot(volume, 's');
-    await write('new');
+    await writeUnseen(bed, volume, 'new');
     await other.driver.volumes.copy(other.pool, { ...volume, diskName: 'copied' }, { pool: bed.pool, from: volume }, never);
     assert.equal(await other.read({ ...volume, diskName: 'copied' }), 'new');
     for (const type of bed.driver.transfers.types(bed.pool)) {

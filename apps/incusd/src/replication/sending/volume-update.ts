@@ -5,6 +5,7 @@ import type { CopiedVolume } from '@incus/db/repositories/replication/replicas.r
 import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { copyBesideDisk } from '@incus/drivers/storage/layout/volume-content.js';
+import { FILE_TICK_MS } from '@incus/drivers/storage/transport/doubted-files.js';
 import { clock } from '../../clock.js';
 import type { Held } from '../core/protocol.js';
 import type { ReplicaLink } from '../core/replica-link.js';
@@ -14,8 +15,6 @@ import type { VolumeTrees } from '../core/volume-trees.js';
 /** Passes are repeated while they take longer than this, so that the last one, which the guest waits for, is short. */
 const SHORT_PASS_MS = 1_000;
 const PASSES_MAX = 3;
-/** The times of files come from a coarse clock. */
-const TICK_MS = 50;
 
 export interface UpdateContext {
   readonly link: ReplicaLink;
@@ -67,7 +66,7 @@ export class VolumeUpdate {
     // A stopped VM may have a large saved state.
     if (!trees.hasFiles || (trees.hasDisk && context.isRunning())) return;
     for (let pass = 0; pass === 0 || (pass < PASSES_MAX && this.lastPassMs > SHORT_PASS_MS); pass++) {
-      const [settledMs, begunMs] = [clock.nowMs() - TICK_MS, performance.now()];
+      const [settledMs, begunMs] = [clock.nowMs() - FILE_TICK_MS, performance.now()];
       // After a flush, the next write through a memory mapping changes the times of its file again.
       if (context.isRunning()) await trees.replicas.flush(trees.pool, trees.live);
       await sender.files(trees.path(trees.live), { isLive: true, settledMs });
@@ -78,7 +77,7 @@ export class VolumeUpdate {
   /** No guest writes to a volume of files during this. */
   async atInstant(): Promise<void> {
     const { trees, context } = this;
-    this.instantMs = clock.nowMs() - TICK_MS;
+    this.instantMs = clock.nowMs() - FILE_TICK_MS;
     if (this.isCloned) return trees.replicas.capture(trees.pool, trees.live, trees.tree(context.mark), context.link.signal);
     if (!trees.hasFiles) return;
     if (!trees.hasDisk || !context.isRunning())

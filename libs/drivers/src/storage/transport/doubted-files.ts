@@ -7,6 +7,9 @@ import { receiveStream, sendStream } from './stream-programs.js';
  * has changed since the last transfer, and the receiver gives its own files of these names a different time.
  */
 
+/** The times of files come from a coarse clock, which may be behind by so much. */
+export const FILE_TICK_MS = 50;
+
 interface DoubtOrder {
   readonly channel: Channel;
   readonly signal: AbortSignal;
@@ -42,9 +45,8 @@ export async function sendDoubtedFiles(
 export async function backdateDoubtedFiles(
   sidecar: string,
   directory: string,
-  { channel, signal, doubtedFromMs }: DoubtOrder,
+  { channel, signal }: Pick<DoubtOrder, 'channel' | 'signal'>,
 ): Promise<void> {
-  if (doubtedFromMs === undefined) return;
   // Status 123: a path does not lead to a file here, so rsync sends it anyway. Some images give every file the time 0 or 1.
   const script = 'cd "$0" && { xargs --null --no-run-if-empty touch --no-create --no-dereference -m --date=@7 || [ $? = 123 ]; }';
   await receiveStream(writingOnlyIn(sidecar, directory, ['sh', '-c', script, directory]), () => channel.input(), {

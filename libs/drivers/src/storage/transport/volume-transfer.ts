@@ -17,7 +17,7 @@ export interface TransferType {
 /** A feature of disk transfers: holes are not sent. Only our own servers have it. */
 export const WITH_HOLES = 'holes';
 
-/** A feature of rsync transfers: files are compared by checksum. Only our own servers have it. */
+/** A feature of rsync transfers: files are compared by checksum, and a second pass begins with the changed files. Only our own servers have it. */
 export const WITH_CHECKSUMS = 'checksums';
 
 /** The transfer type for disks that corresponds to an rsync type. */
@@ -43,6 +43,8 @@ export interface SendOrder extends TransferOrder {
   readonly allowInconsistent: boolean;
   /** Of the volume's own disk only the size is sent: its instance runs, and sends the content itself. */
   readonly isDiskLater?: boolean;
+  /** The volume is sent twice, because its instance runs. `sinceMs` is a time before the first pass. */
+  readonly ofTwo?: { readonly isLast: boolean; readonly sinceMs: number } | undefined;
 }
 
 export interface ReceiveOrder extends TransferOrder {

@@ -23,6 +23,7 @@ import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
 import {
   comparesChecksums,
   comparisonIn,
+  WITH_CHECKSUMS,
   type ReceiveOrder,
   rsyncType,
   type SendOrder,
@@ -32,6 +33,8 @@ import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeStreams, TreeParts } from './tree-parts.js';
 import { removeIfEmpty } from './tree-paths.js';
+import { backdateDoubtedFiles, sendDoubtedFiles } from '../transport/doubted-files.js';
+import { syncFileSystem } from '../trees/durable.js';
 
 /** Transfers volumes in the back end's stream format if both sides agreed on it. Otherwise files go by rsync, and disks as bytes. */
 export class TreeTransfers implements Transfers {
@@ -81,6 +84,8 @@ export class TreeTransfers implements Transfers {
     }
     const path = sourcePath({ pool, from });
     await trees.reach(path);
+    // After a flush, the next write through a memory mapping changes the times of its file again.
+    if (order.ofTwo?.isLast === false) await syncFileSystem(path);
     if ('snapshot' in from || !trees.clonesAtOnce) return this.sendTree(path, from, pool, order, order.snapshots.length);
     const still = this.parts.pools.stagingPath(pool, 'send');
     try {
@@ -168,11 +173,19 @@ export class TreeTransfers implements Transfers {
   }
 
   private async sendFiles(path: string, pool: PoolSpec, order: SendOrder, pass: number): Promise<void> {
+    const { ofTwo, allowInconsistent } = order;
+    if (ofTwo?.isLast && order.type.features.includes(WITH_CHECKSUMS))
+      await sendDoubtedFiles(this.parts.sidecar, path, {
+        ...order,
+        isLive: allowInconsistent,
+        doubtedFromMs: ofTwo.sinceMs,
+        hasFixedTop: true,
+      });
     await sendByRsync(this.parts.sidecar, path, order.channel, {
       features: order.type.features,
       byChecksum: comparesChecksums(order, pass),
       bandwidthLimit: pool.config['rsync.bwlimit'] ?? '',
-      allowVanished: order.allowInconsistent,
+      allowVanished: allowInconsistent || ofTwo?.isLast === false,
       without: order.type.method === 'disk' ? DISK_FILE : undefined,
       signal: order.signal,
       onProgress: order.onProgress,
@@ -180,8 +193,12 @@ export class TreeTransfers implements Transfers {
   }
 
   private async receiveFiles(pool: PoolSpec, path: string, volume: VolumeSpec, order: ReceiveOrder, pass: number): Promise<void> {
+    if (pass > order.snapshots.length && order.type.features.includes(WITH_CHECKSUMS))
+      await backdateDoubtedFiles(this.parts.sidecar, path, order);
     await receiveByRsync(this.parts.sidecar, path, order.channel, {
       ...comparisonIn(order, pass),
+      // The instance runs. For the last pass the sender freezes it, unless the user allows an inconsistent copy.
+      allowVanished: order.twice,
       features: order.type.features,
       signal: order.signal,
       onProgress: order.onProgress,
