@@ -99,11 +99,17 @@ test('a restore in place takes the instance and its volumes to the requested tim
 
 test('a deleted instance comes back with its volumes, and an earlier backups.keep does not', () => {
   const [oldest] = incus.backups('r', 'db');
+  incus.ok('storage volume set default data backups.keep=250');
   incus.ok('delete db');
   incus.ok('storage volume delete default logs');
-  expect(said(`backup restore r first db --id ${oldest?.id}`)).toContain('backups.keep is 100 instead of 1');
+  expect(said(`backup restore r first db --id ${oldest?.id}`)).toContain('backups.keep is 200 instead of 1');
+  incus.ok('config unset db backups.keep');
+  incus.ok('profile set default backups.keep=300');
   incus.ok('delete db');
-  incus.ok('backup restore r db');
+  incus.ok('profile unset default backups.keep');
+  expect(said('backup restore r db')).toContain('backups.keep is 300 instead of 100');
+  expect(incus.ok('storage volume get default data backups.keep')).toBe('250\n');
+  incus.ok('storage volume unset default data backups.keep');
   incus.ok('start db');
   expect(notes('db')).toEqual(['tuesday', 'tuesday', 'tuesday']);
   expect(incus.backups('r', 'db')).toHaveLength(3);

@@ -27,7 +27,9 @@ export const migration: Migration = {
   ALTER TABLE storage_volumes_backups ADD COLUMN size INTEGER;
   ALTER TABLE storage_buckets_backups ADD COLUMN size INTEGER;
   CREATE TABLE backup_records (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, repository_id INTEGER NOT NULL, backup TEXT NOT NULL,
-    subject TEXT NOT NULL, created_at DATETIME NOT NULL, FOREIGN KEY (repository_id) REFERENCES backup_repositories (id) ON DELETE CASCADE);
+    subject TEXT NOT NULL, created_at DATETIME NOT NULL, series TEXT NOT NULL, final_keep TEXT,
+    FOREIGN KEY (repository_id) REFERENCES backup_repositories (id) ON DELETE CASCADE);
+  CREATE INDEX backup_records_series_idx ON backup_records (series);
   CREATE INDEX backup_records_repository_id_idx ON backup_records (repository_id, backup);
   CREATE INDEX instances_devices_config_source_idx ON instances_devices_config (value) WHERE key = 'source';
   CREATE INDEX profiles_devices_config_source_idx ON profiles_devices_config (value) WHERE key = 'source';

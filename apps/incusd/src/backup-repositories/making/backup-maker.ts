@@ -109,7 +109,11 @@ export class BackupMaker {
     invariant(main !== undefined, 'a set has a member');
     await this.store.transaction(async (tx) => {
       for (const { backup, subject, omission } of made) {
-        insertBackupRecord(tx, repository.id, { backup: backup.id, subject: shownName(backup), createdAt: backup.created_at });
+        insertBackupRecord(tx, repository.id, backup.series, {
+          backup: backup.id,
+          subject: shownName(backup),
+          createdAt: backup.created_at,
+        });
         if (subject === undefined) continue;
         noteBackupOfSeries(tx, subject, omission);
         const job =

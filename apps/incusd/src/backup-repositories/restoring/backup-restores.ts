@@ -20,7 +20,7 @@ import { VolumeImportService } from '../../storage/volume-exports/volume-import.
 import { StoreOf } from '../../store.port.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, restoring } from './backup-reading.js';
-import { continuedBy, keptPolicy } from './continued-series.js';
+import { type ContinuedSeries, continuedBy, keptPolicy } from './continued-series.js';
 import { isArriving, type Place, planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
 import { asTrial, profilesOf, withoutSchedules } from './trial-instance.js';
 import { isInPool, isScratch } from '../core/subjects.js';
@@ -81,8 +81,8 @@ export class BackupRestores {
       return planVolumes(view, { backup, backups: found.contents.backups, described }, { ...target, mode: isTrial ? 'scratch' : 'new' });
     });
     const arriving = steps.filter(isArriving).map((step) => ({ ...step, source: partOf(found, step.part) }));
-    const latest = this.store.readNow((view) => continuedBy(view, found, target));
-    const policy = Object.hasOwn(keys, 'backups.keep') ? {} : await this.instancePolicy(project, found, described, latest, work);
+    const continued = this.store.readNow((view) => continuedBy(view, found, target));
+    const policy = Object.hasOwn(keys, 'backups.keep') ? {} : await this.instancePolicy(project, found, described, continued, work);
     const placed = withVolumes(described, steps);
     const dependents = [];
     for (const dependent of placed.config.dependents ?? []) {
@@ -103,7 +103,7 @@ export class BackupRestores {
     const final = withConfig({ ...placed, config: { ...placed.config, dependents } }, policy);
     await this.instances.createFrom(caller, final, { name, pool, overrides }, fillOf, work.signal);
     for (const { source, place } of arriving) await this.continueVolume(caller, source, place);
-    if (latest !== undefined)
+    if (continued !== undefined)
       await this.store.transaction(async (tx) =>
         takeSeries(tx, { kind: 'instance', id: findInstance(tx, project, name)?.id ?? 0 }, backup.series, backup.id),
       );
@@ -140,22 +140,22 @@ export class BackupRestores {
     project: string,
     found: FoundBackup,
     described: DescribedBackup,
-    latest: RepositoryBackup | undefined,
+    continued: ContinuedSeries | undefined,
     work: RestoreWork,
   ): Promise<ConfigMap> {
     const expanded = ({ config: { container } }: DescribedBackup): ConfigMap =>
       this.store.readNow((view) => expand(container, profilesOf(view, project, container.profiles)).config);
     const configOf = async (backup: RepositoryBackup): Promise<ConfigMap> =>
       expanded(await describedInstance({ ...found, backup }, work.signal));
-    return keptPolicy({ ...found, config: expanded(described) }, latest, configOf, work);
+    return keptPolicy({ ...found, config: expanded(described) }, continued, configOf, work);
   }
 
   private async volumeConfig(caller: Caller, found: FoundBackup, place: Place, config: ConfigMap, work: RestoreWork): Promise<ConfigMap> {
     if (isScratch(place)) return withoutSchedules(config);
-    const latest = this.store.readNow((view) => continuedBy(view, found, { ...place, project: this.homeOf(caller) }));
+    const continued = this.store.readNow((view) => continuedBy(view, found, { ...place, project: this.homeOf(caller) }));
     const configOf = async (backup: RepositoryBackup): Promise<ConfigMap> =>
       (await describedVolume({ ...found, backup }, work.signal)).config.volume.config;
-    return { ...config, ...(await keptPolicy({ ...found, config }, latest, configOf, work)) };
+    return { ...config, ...(await keptPolicy({ ...found, config }, continued, configOf, work)) };
   }
 
   private continueVolume(caller: Caller, found: FoundBackup, { pool, name }: Place): Promise<void> {

@@ -54,10 +54,10 @@ export class BucketRestores {
         readStream(found.restic, id, BUCKET_FILE, work.signal);
     const { backup } = found;
     const index = await streamedIndex(opener(backup));
-    const latest = this.store.readNow((view) => continuedBy(view, found, key));
+    const continued = this.store.readNow((view) => continuedBy(view, found, key));
     const policy = await keptPolicy(
       { backup, config: index.config },
-      latest,
+      continued,
       async (one) => (await streamedIndex(opener(one))).config,
       work,
     );
@@ -69,7 +69,7 @@ export class BucketRestores {
       () => streamedObjects(opener(backup)),
       work.signal,
     );
-    if (latest === undefined) return;
+    if (continued === undefined) return;
     await this.store.transaction(async (tx) =>
       takeSeries(tx, { kind: 'bucket', id: findBucket(tx, this.thisMember.id, key)?.id ?? 0 }, backup.series, backup.id),
     );

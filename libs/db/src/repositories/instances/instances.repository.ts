@@ -9,6 +9,7 @@ import type { Tx, View } from '../../store/store.js';
 import { configJson, devicesJson, parseConfig, parseDevices, replaceConfig, replaceDevices } from '../core/config-rows.js';
 import { type InstanceRow, instanceRows, NO_DEVICES } from './instance-rows.js';
 import { expand, hasKeys, layered } from './instance-expansion.js';
+import { recordFinalKeep } from '../backups/backup-records.repository.js';
 
 export { expand } from './instance-expansion.js';
 
@@ -305,6 +306,7 @@ export async function touchInstance(tx: Tx, id: number, usedAt: string): Promise
 }
 
 export async function deleteInstance(tx: Tx, id: number): Promise<void> {
+  recordFinalKeep(tx, { kind: 'instance', id }, () => findInstanceById(tx, id)?.expandedConfig);
   tx.run('DELETE FROM instances WHERE id = ?', id);
 }
 

@@ -4,6 +4,7 @@ import { admitBucket } from '../admission/admission.js';
 import { replaceConfig } from '../core/config-rows.js';
 import { type BucketName, type BucketRecord, listBuckets } from './storage-bucket-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
+import { recordFinalKeep } from '../backups/backup-records.repository.js';
 
 export { type BucketName, type BucketRecord, listBuckets };
 
@@ -51,4 +52,7 @@ export function updateBucket(tx: Tx, bucket: BucketRecord, { description, config
   replaceConfig(tx, { ...CONFIG, id: bucket.id }, config);
 }
 
-export const deleteBucket = (tx: Tx, id: number): void => void tx.run('DELETE FROM storage_buckets WHERE id = ?', id);
+export function deleteBucket(tx: Tx, id: number): void {
+  recordFinalKeep(tx, { kind: 'bucket', id }, () => getBucketById(tx, id).config);
+  tx.run('DELETE FROM storage_buckets WHERE id = ?', id);
+}

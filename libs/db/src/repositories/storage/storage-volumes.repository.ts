@@ -31,6 +31,7 @@ import {
 } from './storage-volume-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
 import { withoutDependentKey } from './dependent-volumes.js';
+import { recordFinalKeep } from '../backups/backup-records.repository.js';
 
 export interface NewStorageVolume extends VolumeKey {
   readonly nodeId: number;
@@ -133,7 +134,10 @@ export async function moveStorageVolume(tx: Tx, id: number, to: Omit<VolumeKey, 
 
 export async function deleteStorageVolume(tx: Tx, id: number): Promise<void> {
   const volume = findVolumeById(tx, id);
-  if (volume?.type === 'custom') markDisksOfDeleted(tx, volume);
+  if (volume?.type === 'custom') {
+    markDisksOfDeleted(tx, volume);
+    recordFinalKeep(tx, { kind: 'volume', id }, () => volume.config);
+  }
   tx.run('DELETE FROM storage_volumes WHERE id = ?', id);
 }
 
