@@ -25,6 +25,7 @@ import type { FullDiskRequests } from './full-disk-requests.js';
 import { makeInert } from './inert-replies.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
 import { callerBehind } from './own-requests.js';
+import { lingerAfterRefusal } from './refused-uploads.js';
 import type { RepeatedRequests } from './repeated-requests.js';
 import { Reply } from './reply.js';
 import { acceptStale, isRemembered } from './stale-answers.js';
@@ -163,6 +164,7 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
   fastify.addHook('onSend', (request, reply, _payload, done) => {
     // Node takes the socket from a request whose body was given up.
     if (((request.raw.socket as Socket | null) ?? reply.raw.socket)?.destroyed === true) auditor?.ended(request, reply);
+    lingerAfterRefusal(request.raw, reply.raw);
     done();
   });
   fastify.addHook('onResponse', async (request, reply) => {
