@@ -10,7 +10,7 @@ const DISKS_MAX = 9 * PORTS;
 /** Of the root bus: above those of the PCI Express ports. */
 const SLOT = '18';
 
-/** Gives out the ports of AHCI controllers: first the six of the chipset. */
+/** Gives out the ports of AHCI controllers in the order in which a guest finds them. That of the chipset, in slot 1f, is the last. */
 export class SataPorts {
   /** The further controllers, which have to come before their disks. */
   readonly controllers: QemuObject[];
@@ -39,7 +39,7 @@ export class SataPorts {
     const saved = this.layout === undefined ? undefined : placeIn(this.layout, deviceId(device));
     if (saved !== undefined && 'bus' in saved) return { bus: saved.bus };
     const [controller, port] = [Math.floor(this.used / PORTS), this.used++ % PORTS];
-    return { bus: `${controller === 0 ? 'ide' : `qemu_sata${controller}`}.${port}` };
+    return { bus: `${controller === this.controllers.length ? 'ide' : `qemu_sata${controller + 1}`}.${port}` };
   }
 }
 
