@@ -277,6 +277,8 @@ test('a container gets its mount points as dependent volumes, with their owners,
     tar -cf - --numeric-owner ./etc/vzdump/pct.conf -C rootfs . | lzop >ct.tar.lzo`,
   );
   ok('import', join(folder, 'ct.tar.lzo'));
+  ok('import', join(folder, 'ct.tar.lzo'), 'less', '-d', 'mp1,type=none');
+  expect(readdirSync(inPool('custom/default_less-mp0/inner'))).toEqual([]);
   const listed = ['containers/wiki/rootfs/srv', 'custom/default_wiki-mp0', 'custom/default_wiki-mp0/inner', 'custom/default_wiki-mp1'];
   expect(listed.map((path) => readdirSync(inPool(path)).sort())).toEqual([[], ['a', 'b', 'inner'], [], ['c']]);
   ok('start', 'wiki');
@@ -417,6 +419,65 @@ test('an OVF directory with two VMs gives both, or neither', () => {
   expectRefusal([folder], 'The checksum of "web disk.vmdk" differs');
   sh(folder, 'echo "SHA1(app.ovf)= 00" >other.mf; rm APP.MF');
   expectRefusal([folder], 'The checksum of "app.ovf" differs');
+});
+
+test('an OVA that begins like bzip2, and whose manifest lists absent firmware settings, is imported', () => {
+  const folder = newFolder();
+  const raw = rawDisk(join(folder, 'raw'));
+  converted(raw, 'stream.vmdk');
+  writeFileSync(join(folder, 'BZh1.ovf'), ovfText({ disks: ['stream.vmdk'], osType: 'windows7Guest' }));
+  const packedWith = (absent: string): string => {
+    sh(folder, `echo "SHA1(${absent})= 00" >BZh1.mf; tar -cf vm.ova BZh1.ovf BZh1.mf stream.vmdk`);
+    return join(folder, 'vm.ova');
+  };
+  expectRefusal([packedWith('renamed.vmdk')], 'lacks its file "renamed.vmdk"');
+  expect(ok('import', packedWith('vm.nvram'), 'old')).toMatch(/ens18[^]*AHCI/);
+  expectSame(rootOf('old'), raw);
+  ok('import', folder, 'unpacked');
+});
+
+test.each(['monolithicSparse', 'monolithicFlat'])('an encrypted disk in the format %s is refused', (format) => {
+  const folder = newFolder();
+  const disk = converted(rawDisk(join(folder, 'raw')), 'a.vmdk', `-O vmdk -o subformat=${format}`);
+  writeFileSync(disk, readFileSync(disk, 'latin1').replace('# The Disk Data Base', 'encryption.keySafe=x'), 'latin1');
+  writeFileSync(join(folder, 'vm.vmx'), vmxText({ 'encryption.data': 'eA==', ...vmxDisk('scsi0:0', 'a.vmdk') }));
+  expectRefusal([folder], 'is encrypted');
+});
+
+test.each(['', '[RULES]'])('the firewall file %j of a container is reported unless it is empty', (rules) => {
+  const folder = newFolder();
+  mkdirSync(join(folder, 'etc/vzdump'), { recursive: true });
+  writeFileSync(join(folder, 'etc/vzdump/pct.conf'), 'hostname: wall\nrootfs: local:a\n');
+  writeFileSync(join(folder, 'etc/vzdump/pct.fw'), rules);
+  sh(folder, 'tar -cf ct.tar ./etc/vzdump/pct.conf ./etc/vzdump/pct.fw');
+  expect(ok('import', join(folder, 'ct.tar'), '--dry-run').includes('Firewall')).toBe(rules !== '');
+});
+
+/** The report of a dry run, without the table's frame and line breaks. */
+function planOf(description: string, ...args: string[]): string {
+  return daemon
+    .ok(['import', '-', 'planned', '--dry-run', ...args], { ...OURS, input: Buffer.from(description) })
+    .replaceAll(/[\s|]+/g, ' ');
+}
+
+test('the VMs of one OVF do not share a network that they did not share before', () => {
+  const system = (name: string): string =>
+    `<VirtualSystem ovf:id="${name}"><VirtualHardwareSection><Item><Connection>${name}</Connection><ResourceType>10</ResourceType></Item></VirtualHardwareSection></VirtualSystem>`;
+  const ovf = `<Envelope><VirtualSystemCollection>${system('inner')}${system('outer')}</VirtualSystemCollection></Envelope>`;
+  for (const args of [[], ['--network', 'outer=br0']]) expect(planOf(ovf, ...args).match(/network=br0/g)).toHaveLength(1);
+});
+
+test('the firmware and the privileges in the report hold against the profile', () => {
+  ok('profile', 'set', 'default', 'security.csm=true', 'security.secureboot=false', 'security.privileged=true');
+  const plans = [planOf(`#${'notes '.repeat(2000)}\nbios: ovmf\n`), planOf('rootfs: local:a\nunprivileged: 1\n')];
+  ok('profile', 'set', 'default', 'security.csm=', 'security.secureboot=', 'security.privileged=');
+  expect(plans).toEqual([expect.stringContaining('security.csm=false'), expect.stringContaining('security.privileged=false')]);
+});
+
+test('the VLAN of an override decides whether two NICs can share a network', () => {
+  const config = `net0: virtio=${MAC},bridge=br0,tag=20\nnet1: virtio=bc:24:11:00:00:02,bridge=br0\n`;
+  expect(planOf(config, '-d', 'eth0,vlan=')).toContain('A second NIC');
+  expect(planOf(config, '-d', 'eth0,vlan=', '-d', 'eth1,vlan=30')).toContain('The NIC eth1');
 });
 
 test('a VM boots by BIOS from the first of eight SATA disks, and refuses to change them while it runs', async () => {

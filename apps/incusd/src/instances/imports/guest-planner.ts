@@ -5,7 +5,7 @@ import type { ImportedInstance } from '@incus/api/instances/instance-import.js';
 import { architectureId } from '@incus/api/values/architecture.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
+import { storageVolumeNameError } from '@incus/api/values/names.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { expand } from '@incus/db/repositories/instances/instances.repository.js';
 import { isHeldByAnother } from '@incus/db/repositories/networks/nic-addresses.repository.js';
@@ -52,6 +52,8 @@ export interface GuestPlan extends NewInstancePlan {
 interface Planned {
   /** Of the same file. */
   readonly earlier: readonly GuestPlan[];
+  /** Those of all guests of the file. */
+  readonly sourceNetworks: readonly string[];
   readonly guest: Guest;
   readonly name: string;
   readonly content: GuestContent | undefined;
@@ -91,7 +93,14 @@ export class GuestPlanner {
     return this.store.read((view) => {
       const plans: GuestPlan[] = [];
       for (const [index, guest] of guests.entries())
-        plans.push(this.planOne(view, caller, { guest, name: names[index] ?? '', content: contents?.[index], earlier: plans }, options));
+        plans.push(
+          this.planOne(
+            view,
+            caller,
+            { guest, name: names[index] ?? '', content: contents?.[index], earlier: plans, sourceNetworks: [...networks] },
+            options,
+          ),
+        );
       if (contents !== undefined) for (const plan of plans) this.pending.add(plan);
       return plans;
     });
@@ -101,11 +110,12 @@ export class GuestPlanner {
     for (const plan of plans) this.pending.delete(plan);
   }
 
-  private planOne(view: View, caller: Caller, { guest, name, content, earlier }: Planned, options: GuestImportOptions): GuestPlan {
+  private planOne(view: View, caller: Caller, planned: Planned, options: GuestImportOptions): GuestPlan {
+    const { guest, name, content, earlier, sourceNetworks } = planned;
     const project = getProject(view, caller.project);
     const { profileProject } = requireFreeName(view, project.name, name);
     const profiles = requestedProfiles(view, profileProject, PROFILES);
-    const inherited = expand({ config: {}, devices: {} }, profiles).devices;
+    const { config: inheritedKeys, devices: inherited } = expand({ config: {}, devices: {} }, profiles);
     const [rootDevice, root] = devicesOfType(inherited, 'disk').find(([, disk]) => disk['path'] === '/') ?? ['root', {}];
     const pool = options.pool || (root['pool'] ?? '');
     if (pool === '') throw invalid('The default profile has no root disk. Choose a pool with --storage');
@@ -118,6 +128,7 @@ export class GuestPlanner {
       report,
       config: {},
       devices: {},
+      inherited: inheritedKeys,
       isTaken: (key, value) =>
         isHeldByAnother(view, key, value, undefined) ||
         [...earlier, ...this.pending].some(({ instance }) => Object.values(instance.config).includes(value)),
@@ -125,7 +136,7 @@ export class GuestPlanner {
     report.add(guest.name?.from ?? [], guest.name?.value === name ? 'mapped' : 'changed', `The name ${name}`, 'No name');
     mapSettings(mapping, content?.needsEfi);
     const disks = mapDisks(mapping, { instance: name, pool, rootDevice, rootOptions: root, mayDepend, sizes: content?.sizes });
-    const nics = mapNics(mapping, nicTargets(view, project, options.networks, inherited));
+    const nics = mapNics(mapping, nicTargets(view, project, options.networks, inherited), sourceNetworks, options.overrides?.devices ?? {});
     mapBootOrder(mapping, new Map([...nics, ...disks.map(({ disk, device }) => [disk.id, device] as const)]));
     const { 'volatile.uuid': uuid, ...keys } = mapping.config;
     const overridden = withOverrides({ config: keys, devices: mapping.devices }, inherited, options.overrides, report);
@@ -172,7 +183,9 @@ export class GuestPlanner {
   ): FurtherDisk | undefined {
     if (options['type'] !== 'disk' || !options['pool']) return undefined;
     const place = freePlaceOf(view, { project: caller.project, nodeId }, [device, options]);
-    requireName(storageVolumeNameError, place.name);
+    const nameError = storageVolumeNameError(place.name);
+    if (nameError !== undefined)
+      throw invalid(`Invalid volume name ${quote(place.name)}: ${nameError}. Choose one with --device ${device},source=NAME`);
     demandInProject(caller, 'can_create_storage_volumes', place.project);
     const contentType = disk.path === undefined ? 'block' : 'filesystem';
     const isDependent = options['dependent'] === 'true';

@@ -58,6 +58,11 @@ export function mapDisks({ guest, report, devices }: Mapping, places: DiskPlaces
       bytes === 0 ? (isVm ? 'as large as its file says' : 'without a size of its own') : size,
       isVm && disk.file === undefined && 'empty',
       bus !== undefined && `io.bus=${bus}${bus === disk.bus ? '' : ` instead of ${disk.bus?.toUpperCase() ?? ''}`}`,
+      index === 0 &&
+        bus === 'sata' &&
+        disk.bus !== bus &&
+        guest.isWindows?.value &&
+        'so enable the AHCI driver of Windows before the export',
       index > 0 && !mayDepend && 'not part of snapshots and copies, because members share the pool',
     ];
     const isSame = bus === disk.bus && disk !== EMPTY_ROOT && (index === 0 || mayDepend);

@@ -1,4 +1,5 @@
 /** The NICs of an imported instance. */
+import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { GuestNic } from '@incus/drivers/image/parsers/guest.js';
@@ -25,14 +26,21 @@ export interface NicTargets {
 
 /**
  * Only one network of the source goes to the fallback: the import never joins networks that were separate.
+ * @param sourceNetworks Those of all guests of the source.
+ * @param overrides The options of `--device`, which apply later.
  * @returns The names of the devices by the IDs of their NICs.
  */
-export function mapNics(mapping: Mapping, { named, isChosen, fallback, profileDevices }: NicTargets): Map<string, string> {
+export function mapNics(
+  mapping: Mapping,
+  { named, isChosen, fallback, profileDevices }: NicTargets,
+  sourceNetworks: readonly string[],
+  overrides: DevicesMap,
+): Map<string, string> {
   const { guest, report, devices } = mapping;
-  const unnamed = guest.nics.find(({ network }) => named(network) === undefined)?.network;
-  const isSameAsFallback = ({ network }: GuestNic): boolean =>
+  const unnamed = sourceNetworks.find((network) => named(network) === undefined);
+  const isSameAsFallback = (network: string): boolean =>
     optionsText(named(network)?.options ?? {}) === optionsText(fallback?.options ?? {});
-  const spare = guest.nics.some(isSameAsFallback) ? undefined : fallback;
+  const spare = sourceNetworks.some(isSameAsFallback) ? undefined : fallback;
   const [deviceOf, occupied] = [new Map<string, string>(), new Set<string>()];
   for (const [name] of devicesOfType(profileDevices, 'nic')) devices[name] = { type: 'none' };
   for (const [index, nic] of guest.nics.entries()) {
@@ -42,13 +50,15 @@ export function mapNics(mapping: Mapping, { named, isChosen, fallback, profileDe
       omit(`The NIC has no network here. Choose one with --network ${quote(`${nic.network}=NETWORK`)}`);
       continue;
     }
-    const place = target.takesOneNic && (nic.vlan === undefined || !target.hasVlans) ? optionsText(target.options) : undefined;
+    const device = `eth${String(index).padStart(guest.nics.length > 10 ? 2 : 1, '0')}`;
+    const place = soleNicPlace(nic, target, overrides[device] ?? {});
     if (place !== undefined && occupied.has(place)) {
-      omit(`A second NIC with ${place} needs dns.mode=none on that network`);
+      const problem = `A second NIC with ${place} needs dns.mode=none on that network`;
+      if (Object.hasOwn(overrides, device)) throw invalid(`Cannot add ${quote(device)}: ${problem}`);
+      omit(problem);
       continue;
     }
     if (place !== undefined) occupied.add(place);
-    const device = `eth${String(index).padStart(guest.nics.length > 10 ? 2 : 1, '0')}`;
     mapNic(
       mapping,
       nic,
@@ -59,6 +69,13 @@ export function mapNics(mapping: Mapping, { named, isChosen, fallback, profileDe
     deviceOf.set(nic.id, device);
   }
   return deviceOf;
+}
+
+/** @returns Undefined unless the NIC ends up, without a VLAN, in a network that takes only one such NIC of an instance. */
+function soleNicPlace(nic: GuestNic, target: NicTarget, { type, network, vlan }: ConfigMap): string | undefined {
+  const isTagged = vlan === undefined ? nic.vlan !== undefined && target.hasVlans : vlan !== '';
+  const isElsewhere = type === 'none' || (network !== undefined && network !== target.options['network']);
+  return target.takesOneNic && !isTagged && !isElsewhere ? optionsText(target.options) : undefined;
 }
 
 /** @param guessed Which network it got, if the user has not chosen one. */

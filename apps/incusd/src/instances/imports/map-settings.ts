@@ -1,6 +1,7 @@
 /** The keys of an imported instance. */
 import { architectureName } from '@incus/api/values/architecture.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type { Guest, Sourced } from '@incus/drivers/image/parsers/guest.js';
 import type { Report } from '@incus/drivers/image/parsers/report.js';
 
@@ -10,17 +11,13 @@ export interface Mapping {
   readonly report: Report;
   readonly config: Record<string, string>;
   readonly devices: Record<string, Record<string, string>>;
+  /** The keys of its profiles. */
+  readonly inherited: ConfigMap;
   /** Whether an existing instance has this UUID or MAC address. */
   readonly isTaken: (key: string, value: string) => boolean;
 }
 
 const MEMORY_BYTES_MIN = 32 * 1024 ** 2;
-
-const FIRMWARE = {
-  bios: { 'security.csm': 'true', 'security.secureboot': 'false' },
-  efi: { 'security.secureboot': 'false' },
-  'secure-boot': { 'security.secureboot': 'true' },
-} as const;
 
 export const optionsText = (options: ConfigMap): string =>
   Object.entries(options)
@@ -35,6 +32,10 @@ export function sizeText(bytes: number): string {
 
 export const architectureOf = ({ architecture }: Guest): string => architectureName(architecture?.value ?? 'x86_64');
 
+/** Sets a key to false only where a profile would turn it on. */
+const flagOf = ({ inherited }: Mapping, key: string, isOn: boolean): ConfigMap =>
+  isOn || isTrue(inherited[key]) ? { [key]: String(isOn) } : {};
+
 /** @param needsEfi Decides the firmware if the source states none. Undefined: the disk has not been read. */
 export function mapSettings(mapping: Mapping, needsEfi: boolean | undefined): void {
   const { guest, report, config } = mapping;
@@ -45,7 +46,7 @@ export function mapSettings(mapping: Mapping, needsEfi: boolean | undefined): vo
     report.add(setting.from, 'mapped', optionsText(keys) || 'Needs no key');
     report.sets(...Object.keys(keys));
   };
-  const flag = (key: string) => (isSet: boolean) => (isSet ? { [key]: 'true' } : {});
+  const flag = (key: string) => (isOn: boolean) => flagOf(mapping, key, isOn);
   config['image.imported_from'] = guest.format;
   if (guest.notes !== undefined) {
     config['user.notes'] = guest.notes.value;
@@ -62,29 +63,39 @@ export function mapSettings(mapping: Mapping, needsEfi: boolean | undefined): vo
   set(guest.autostart, (isOn) => ({ 'boot.autostart': String(isOn) }));
   set(guest.isProtected, flag('security.protection.delete'));
   set(guest.hasNesting, flag('security.nesting'));
-  if (guest.isPrivileged?.value !== true) set(guest.isPrivileged, () => ({}));
-  else
+  if (guest.isPrivileged?.value !== true) set(guest.isPrivileged, flag('security.privileged'));
+  else {
+    Object.assign(config, flagOf(mapping, 'security.privileged', false));
     report.add(
       guest.isPrivileged.from,
       'changed',
       'Unprivileged. If it needs more, set security.privileged=true',
       'A privileged container',
     );
+  }
   if (guest.type === 'container') return report.add([], 'omitted', 'Set them again with setfacl', 'POSIX ACLs of files, if there are any');
   mapFirmware(mapping, needsEfi);
+  report.add(
+    [],
+    'changed',
+    'Names such as ens18 and /dev/disk/by-id/* change. In the guest, use MAC addresses and the UUIDs of file systems',
+    'PCI addresses and serial numbers',
+  );
   if (guest.uuid !== undefined && mapping.isTaken('volatile.uuid', guest.uuid.value))
     report.add(guest.uuid.from, 'changed', 'A new UUID, because an instance already has this one');
   else set(guest.uuid, (uuid) => ({ 'volatile.uuid': uuid }));
 }
 
-function mapFirmware({ guest, report, config, devices }: Mapping, needsEfi: boolean | undefined): void {
+function mapFirmware(mapping: Mapping, needsEfi: boolean | undefined): void {
+  const { guest, report, config, devices } = mapping;
   const { firmware, uefiVariables, tpm } = guest;
   const stated = firmware?.value ?? (needsEfi === true ? 'efi' : 'bios');
   const kind = stated === 'bios' && architectureOf(guest) !== 'x86_64' ? 'efi' : stated;
-  Object.assign(config, FIRMWARE[kind]);
+  const keys = { ...flagOf(mapping, 'security.csm', kind === 'bios'), 'security.secureboot': String(kind === 'secure-boot') };
+  Object.assign(config, keys);
   const unless = firmware === undefined && needsEfi === undefined ? ', or UEFI if the disk boots only with that' : '';
-  report.add(firmware?.from ?? [], 'mapped', `${optionsText(FIRMWARE[kind])}${unless}`, 'The default firmware');
-  report.sets(...Object.keys(FIRMWARE[kind]));
+  report.add(firmware?.from ?? [], 'mapped', `${optionsText(keys)}${unless}`, 'The default firmware');
+  report.sets(...Object.keys(keys));
   if (uefiVariables !== undefined) report.add(uefiVariables.from, 'mapped', 'The UEFI variables, with boot entries and keys');
   else if (kind !== 'bios')
     report.add([], 'changed', 'New ones. The first start finds the boot loader on the EFI partition', 'UEFI variables');

@@ -85,6 +85,7 @@ function checkVhd(file: string, { tail, bytes }: FileEnds, signal?: AbortSignal)
 function requireWholeVmdk(head: Buffer): void {
   if (head.length < 2 * SECTOR_BYTES) throw cutShort('the vmdk header is incomplete');
   const descriptor = head.toString('latin1', SECTOR_BYTES, SECTOR_BYTES + VMDK_DESCRIPTOR_BYTES).split('\0', 1)[0] ?? '';
+  if (/^encryption\.keySafe\s*=/im.test(descriptor)) throw invalid('The disk is encrypted. Remove the encryption in VMware');
   const isOneFile = /createType\s*=\s*"(monolithicSparse|streamOptimized)"/i.test(descriptor);
   const hasParent = /parentFileNameHint|parentCID\s*=\s*(?!ffffffff)\w/i.test(descriptor);
   if (head.readBigUInt64LE(12) === 0n || !isOneFile || hasParent) throw needsOtherFile();

@@ -39,11 +39,7 @@ export class DescribedFiles {
 
   /** @param below A directory beside the description. @throws Fault `invalid` */
   find(name: string, below = '.'): string {
-    requireInside(name);
-    const directory = posix.join(posix.dirname(this.descriptionName), below);
-    // References are URLs, but some producers leave spaces as they are.
-    const found = [name, unescape(name)].map((form) => this.nameOf(posix.join(directory, form))).find(Boolean);
-    const path = this.files.get(found ?? '');
+    const path = this.stagedPath(name, below);
     if (path !== undefined) return path;
     const whole = /\.vmx$/i.test(this.descriptionName) ? 'VM' : 'OVA';
     throw invalid(`The ${whole} lacks its file ${JSON.stringify(name)}. It may be cut short: download or export it again`);
@@ -60,7 +56,17 @@ export class DescribedFiles {
   async verifyManifest(options: StagingOptions): Promise<void> {
     const manifests = [...this.files].filter(([name]) => /\.mf$/i.test(name));
     if (manifests.length > 1) throw invalid('The OVA has more than one manifest');
-    for (const [, path] of manifests) await checkManifest(guestText(await readText(path)), (name) => this.find(name), options);
+    // Some exports of VMware list firmware settings or media that they lack. The import uses neither.
+    const find = (name: string): string | undefined => (/\.(nvram|iso|flp)$/i.test(name) ? this.stagedPath(name, '.') : this.find(name));
+    for (const [, path] of manifests) await checkManifest(guestText(await readText(path)), find, options);
+  }
+
+  private stagedPath(name: string, below: string): string | undefined {
+    requireInside(name);
+    const directory = posix.join(posix.dirname(this.descriptionName), below);
+    // References are URLs, but some producers leave spaces as they are.
+    const found = [name, unescape(name)].map((form) => this.nameOf(posix.join(directory, form))).find(Boolean);
+    return this.files.get(found ?? '');
   }
 }
 
@@ -86,20 +92,26 @@ async function readText(path: string): Promise<Buffer> {
   return readFile(path);
 }
 
-async function checkManifest(manifest: string, find: (name: string) => string, { signal, onProgress }: StagingOptions): Promise<void> {
+async function checkManifest(
+  manifest: string,
+  find: (name: string) => string | undefined,
+  { signal, onProgress }: StagingOptions,
+): Promise<void> {
   const lines = new Set(manifest.split('\n').map((line) => line.trim()));
   lines.delete('');
   const verified = new Set<string>();
   for (const line of lines) {
     const [, algorithm, name = '', expected = ''] = /^SHA-?(1|256|512) ?\((.{1,1024})\) ?= ?([0-9a-f]+)$/i.exec(line) ?? [];
     if (algorithm === undefined) throw invalid(`Invalid line in the manifest of the OVA: ${JSON.stringify(line.slice(0, 200))}`);
+    const path = find(name);
+    if (path === undefined) continue;
     // A file can be listed in many spellings. One that differs ends the check.
-    const claim = `${find(name)} ${algorithm} ${expected.toLowerCase()}`;
+    const claim = `${path} ${algorithm} ${expected.toLowerCase()}`;
     if (verified.has(claim)) continue;
     verified.add(claim);
     const hash = createHash(`sha${algorithm}`);
-    const { size } = await stat(find(name));
-    const stream = createReadStream(find(name), { highWaterMark: 1024 * 1024, signal });
+    const { size } = await stat(path);
+    const stream = createReadStream(path, { highWaterMark: 1024 * 1024, signal });
     for await (const chunk of stream) {
       hash.update(chunk as Buffer);
       onProgress?.('Verifying', stream.bytesRead / size);

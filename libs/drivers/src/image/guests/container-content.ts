@@ -10,7 +10,7 @@ import { corruptionOf } from '../archive/corrupt-archive.js';
 import type { TarEntry } from '../archive/tar-format.js';
 import type { Staging } from '../foreign/staging.js';
 import { unpackArchive } from '../packing/image-unpack.js';
-import type { GuestDisk } from '../parsers/guest.js';
+import type { Guest, GuestDisk } from '../parsers/guest.js';
 import type { GuestContent } from './guest-content.js';
 import { CONTAINER_CONFIG, CONTAINER_FIREWALL } from './guest-source.js';
 
@@ -20,7 +20,7 @@ const LIMITS = { bytesMax: 16 * 1024 ** 4, entriesMax: 50_000_000 };
 const treeOf = ({ path = '/' }: GuestDisk): string => Buffer.from(path.slice(1)).toString('latin1');
 
 /** Each volume takes one pass over the archive, so one with mount points is stored first. */
-export const containerContent = (upload: ArrivingFile, staging: Staging): GuestContent => ({
+export const containerContent = (guest: Guest, upload: ArrivingFile, staging: Staging): GuestContent => ({
   sizes: new Map(),
   needsEfi: false,
   async write(disk, { directory, keepsNode }, { disks }) {
@@ -30,7 +30,8 @@ export const containerContent = (upload: ArrivingFile, staging: Staging): GuestC
     const { signal, room } = staging.options;
     if (disks.length > 1) await upload.complete();
     const { file, rest } = upload;
-    const inTree = selectTree(treeOf(disk), disks.map(treeOf));
+    // Also the mount points that the user leaves out, whose files would otherwise fill the volume above.
+    const inTree = selectTree(treeOf(disk), guest.disks.map(treeOf));
     await unpackArchive(file, target, isRoot ? 'rootfs' : 'custom', new ArchivePolicy(LIMITS, keepsNode), {
       open: () => openContent(file, rest),
       isBackup: true,

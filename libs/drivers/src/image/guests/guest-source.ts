@@ -54,10 +54,13 @@ async function find(source: ByteSource, signal: AbortSignal): Promise<GuestSourc
   };
   if (hasAt(head, 0, VMA_SIGNATURE)) return { kind: 'vma', guests: await parseGuests('vma', whole(), { signal }) };
   if (beginsTar(head)) return findInTar(new TarReader(whole()), signal);
-  if (formatOfText(head) === undefined) return undefined;
+  // A Proxmox configuration begins with its notes, which can be longer than the head.
+  if (formatOfText(head) === undefined && !hasAt(head, 0, '#')) return undefined;
   const text = Buffer.concat([head, await source.read(DESCRIPTION_BYTES_MAX)]);
+  const format = formatOfText(text) ?? formatOfText(head);
+  if (format === undefined) return undefined;
   if (text.length > DESCRIPTION_BYTES_MAX) throw invalid('The description is larger than 2MiB');
-  return { kind: 'description', guests: await parseGuests(formatOfText(text) ?? 'ovf', text, { signal }) };
+  return { kind: 'description', guests: await parseGuests(format, text, { signal }) };
 }
 
 function formatOfText(data: Buffer): DescriptionFormat | undefined {
@@ -79,7 +82,9 @@ async function findInTar(reader: TarReader, signal: AbortSignal): Promise<GuestS
     if (entry.kind !== 'file') continue;
     if (name === CONTAINER_CONFIG) {
       const text = await reader.readWhole(DESCRIPTION_BYTES_MAX, name);
-      const argument = String(normalName((await reader.next())?.name ?? '') === CONTAINER_FIREWALL);
+      // Without rules, vzdump writes an empty file.
+      const next = await reader.next();
+      const argument = String(next !== undefined && normalName(next.name) === CONTAINER_FIREWALL && next.storedBytes > 0);
       return { kind: 'container', guests: await parseGuests('proxmox-container', text, { argument, signal }) };
     }
     if (isTree || !isDescriptionName(name)) continue;

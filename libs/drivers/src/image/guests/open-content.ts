@@ -19,6 +19,6 @@ export function requireContent({ kind, guests }: GuestSource): void {
 /** @returns The content of each guest. @throws Fault `invalid` for the damage that shows before the disks are converted */
 export async function openGuestContent(source: GuestSource, upload: ArrivingFile, staging: Staging): Promise<GuestContent[]> {
   if (source.kind === 'vma') return source.guests.map((guest) => new VmaContent(upload, guest, staging));
-  if (source.kind === 'container') return [containerContent(upload, staging)];
+  if (source.kind === 'container') return source.guests.map((guest) => containerContent(guest, upload, staging));
   return filesContent(source, upload, staging);
 }

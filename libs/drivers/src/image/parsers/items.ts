@@ -6,7 +6,7 @@ import { DISKS_MAX, NICS_MAX } from './limits.js';
 const ITEMS_MAX = 20_000;
 const VALUE_LENGTH_MAX = 80;
 /** Everybody who sees an operation sees its report. */
-const SECRET = /passw|secret|token|credential|keysafe|guestinfo|user-?data|vnc\.key|^args$|lxc\.environment|^env$/i;
+const SECRET = /passw|secret|token|credential|keysafe|^encryption$|guestinfo|user-?data|vnc\.key|^args$|lxc\.environment|^env$/i;
 
 export const NO_MEDIUM = 'An empty drive';
 export const MEDIUM = 'The medium is not imported. Use "incus storage volume import", and attach the volume';

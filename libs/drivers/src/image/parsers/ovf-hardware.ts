@@ -11,6 +11,7 @@ const DISKS = ['17', '31'];
 const DRIVES = ['14', '15', '16'];
 /** Also the serial port, the USB controller and the display. */
 const CONTROLLERS = [IDE, SCSI, OTHER_STORAGE, '21', '23', '24'];
+const NAMED_ATTACHMENTS = ['BridgedInterface', 'InternalNetwork', 'HostOnlyInterface', 'HostOnlyNetwork', 'NATNetwork'];
 const UNIT_POWERS: Readonly<Record<string, number>> = { byte: 0, kilobyte: 10, kb: 10, megabyte: 20, mb: 20, gigabyte: 30, gb: 30 };
 
 /** One VM of a description. */
@@ -103,14 +104,18 @@ export function nicsOf(vm: OvfSystem): GuestNic[] {
   return ofType(vm, NIC).map((item, index) => {
     const [own, adapter] = [macOf(item.field('Address')), adapters[index]];
     const hwaddr = own ?? macOf(adapter?.attribute('MACAddress') ?? '');
-    const network = item.field('Connection');
+    const connection = item.field('Connection');
+    // VirtualBox writes only the kind of the network there.
+    const [attachment] = adapter?.children(...NAMED_ATTACHMENTS) ?? [];
+    const network = [connection, attachment?.attribute('name')].filter(Boolean).join(':');
     const isVirtio = adapter?.attribute('type') === 'virtio';
     return {
       id: `ethernet ${instanceIdOf(item) || `#${index}`}`,
       from: [
         ...item.from('ResourceType', 'ResourceSubType', 'Connection', 'AutomaticAllocation', 'AddressOnParent'),
         ...(own === undefined ? (hwaddr === undefined ? [] : (adapter?.from('MACAddress') ?? [])) : item.from('Address')),
-        ...allOf(vm.envelope.at('NetworkSection', 'Network').filter((one) => one.attribute('name') === network)),
+        ...allOf(vm.envelope.at('NetworkSection', 'Network').filter((one) => one.attribute('name') === connection)),
+        ...(attachment?.from('name') ?? []),
       ],
       model: isVirtio ? 'virtio' : item.field('ResourceSubType').toLowerCase(),
       network,
@@ -123,9 +128,11 @@ export function nicsOf(vm: OvfSystem): GuestNic[] {
 export function remarkOnOtherHardware(vm: OvfSystem): void {
   const { items, hardware } = vm;
   for (const drive of ofType(vm, ...DRIVES)) {
-    const file = fileOf(vm, resourceOf(drive));
+    // VirtualBox lists an ISO as a disk.
+    const listed = vm.envelope.at('DiskSection', 'Disk').filter((one) => one.attribute('diskId') === resourceOf(drive));
+    const file = fileOf(vm, listed[0]?.attribute('fileRef') ?? resourceOf(drive));
     if (file === undefined) items.skip(drive.all, NO_MEDIUM);
-    else items.omit([...drive.all, ...file.all], MEDIUM);
+    else items.omit(allOf([drive, ...listed, file]), MEDIUM);
   }
   const ofModel = (pattern: RegExp): Node[] => hardware.filter((item) => pattern.test(item.field('ResourceSubType')));
   items.omit(allOf(ofModel(/pci\.passthrough/i)), PASSTHROUGH);

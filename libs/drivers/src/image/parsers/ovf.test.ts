@@ -50,6 +50,19 @@ test('OVF 2 from VirtualBox is read, with the disks in the order of their addres
   });
 });
 
+test('the internal networks of VirtualBox stay apart, its TPM is read, and its ISO is reported', async () => {
+  const nic = '<Item><Connection>Internal</Connection><ResourceType>10</ResourceType></Item>';
+  const adapter = (name: string): string =>
+    `<Adapter enabled="true"><DisabledModes><NATNetwork name="off"/></DisabledModes><InternalNetwork name="${name}"/></Adapter>`;
+  const guest = await read(`<Envelope><References><File ovf:id="f1" ovf:href="tools.iso"/></References>
+    <DiskSection><Disk ovf:diskId="iso1" ovf:fileRef="f1"/></DiskSection><VirtualSystem ovf:id="wall">
+    <VirtualHardwareSection>${nic}${nic}<Item><HostResource>/disk/iso1</HostResource><ResourceType>15</ResourceType></Item></VirtualHardwareSection>
+    <vbox:Machine><Hardware><TrustedPlatformModule type="v2_0"/><Network>${adapter('lan')}${adapter('dmz')}</Network></Hardware></vbox:Machine>
+    </VirtualSystem></Envelope>`);
+  expect(guest).toMatchObject({ disks: [], nics: [{ network: 'Internal:lan' }, { network: 'Internal:dmz' }], tpm: { value: '' } });
+  expect(new Report(guest).finish().find(({ source }) => source.includes('tools.iso'))?.result).toContain('The medium is not imported');
+});
+
 test('the boot order chooses the root disk, and drives that name one empty disk stay apart', async () => {
   const drive =
     '<Item><InstanceID>9</InstanceID><Parent>3</Parent><AddressOnParent>3</AddressOnParent><ResourceType>17</ResourceType><HostResource>ovf:/disk/vmdisk2</HostResource></Item>';

@@ -54,12 +54,16 @@ function guestOf(root: XmlElement, index: number): Guest {
   items.omit(allOf(properties), 'The guest gets no OVF environment. Set this property in the guest');
   const drives = systems.flatMap((one) => one.children('VirtualHardwareSection').flatMap((section) => section.children(...ITEM_KINDS)));
   const attached = new Set(index === 0 ? drives.map(resourceOf) : envelope.at('DiskSection', 'Disk').map((one) => one.attribute('diskId')));
-  const [disks, nics] = [disksOf(vm, attached), nicsOf(vm)];
+  // Before the disks: the first remark on an item counts, and a medium may be listed among them.
   remarkOnOtherHardware(vm);
+  const [disks, nics] = [disksOf(vm, attached), nicsOf(vm)];
   items.skip([...envelope.from('buildId', 'version'), ...allOf(system.at('VirtualHardwareSection', 'System'))], BOOKKEEPING);
   const [annotation] = system.children('AnnotationSection');
   const [machine] = system.children('Machine');
-  const tpms = vm.hardware.filter((item) => /vtpm/i.test(item.field('ResourceSubType')));
+  const tpms = [
+    ...vm.hardware.filter((item) => /vtpm/i.test(item.field('ResourceSubType'))),
+    ...system.at('Machine', 'Hardware', 'TrustedPlatformModule').filter((one) => one.attribute('type') === 'v2_0'),
+  ];
   return items.complete({
     format: 'ovf',
     type: 'virtual-machine',

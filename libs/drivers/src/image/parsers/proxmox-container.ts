@@ -5,7 +5,10 @@ import type { Guest, GuestDisk, GuestNic } from './guest.js';
 import { BOOKKEEPING, count, Items, macOf, mebibytes, nonEmpty, type Settings } from './items.js';
 import { devicesOf, FIREWALL, isOn, optionsOf, readProxmoxSettings, sizeOf } from './proxmox-settings.js';
 
-/** @param hasFirewall Its backup has `pct.fw`. @throws Fault `invalid` */
+const ENTRYPOINT =
+  'The container runs /sbin/init, and does not start without it. Launch its OCI image instead, or set lxc.init.cmd in raw.lxc';
+
+/** @param hasFirewall Its backup has rules in `pct.fw`. @throws Fault `invalid` */
 export function readProxmoxContainer(text: string, hasFirewall = false): Guest {
   const items = new Items();
   const { settings, common } = readProxmoxSettings(text, items);
@@ -20,7 +23,9 @@ export function readProxmoxContainer(text: string, hasFirewall = false): Guest {
   if (hasFirewall) items.omit([items.add('archive', 'file', 'pct.fw')], FIREWALL);
   items.omit(settings.matching(/^net\d+\.firewall$/), FIREWALL);
   items.omit(settings.matching(/^(lxc\.|dev\d+$)/), 'It depends on the former host. Add a device, or use raw.lxc or raw.idmap');
-  items.skip(settings.matching(/^(net\d+\.(ip|gw)6?|nameserver|searchdomain)$/), 'Proxmox has written it into the files of the container');
+  remarkOnAddresses(settings);
+  if (settings.text('entrypoint') === '/sbin/init') items.skip(settings.from('entrypoint'), 'The default');
+  else items.omit(settings.from('entrypoint'), ENTRYPOINT);
   items.skip(settings.from('ostype'), BOOKKEEPING);
   return items.complete({
     format: 'proxmox',
@@ -35,6 +40,19 @@ export function readProxmoxContainer(text: string, hasFirewall = false): Guest {
     disks,
     nics: nicsOf(settings),
   });
+}
+
+function remarkOnAddresses(settings: Settings): void {
+  const { items } = settings;
+  const all = settings.matching(/^(net\d+\.(ip|gw)6?|nameserver|searchdomain)$/);
+  const setByHost = devicesOf(settings, /^net\d+$/)
+    .filter((id) => isOn(settings.text(`${id}.host-managed`)))
+    .flatMap((id) => optionsOf(settings, id).filter((item) => all.includes(item)));
+  items.omit(
+    settings.text('ostype') === 'unmanaged' ? all : setByHost,
+    'The files of the container do not have it. Set it in the container',
+  );
+  items.skip(all, 'Proxmox has written it into the files of the container');
 }
 
 /** vzdump takes only volumes with `backup=1`. */

@@ -6,7 +6,8 @@ import { devicesOf, FIREWALL, isOn, optionsOf, readProxmoxSettings, sizeOf } fro
 
 const BUSES = ['ide', 'scsi', 'virtio', 'sata'] as const;
 const NIC_MODELS = /^(virtio|e1000.*|i825\w+|ne2k_\w+|pcnet|rtl8139|vmxnet3)$/;
-const CLOUD_INIT = 'The cloud-init drive is not imported. Set the cloud-init.* keys and add a disk with source=cloud-init:config';
+const CLOUD_INIT =
+  'The cloud-init drive is not imported, so cloud-init may replace SSH host keys and addresses. Create /etc/cloud/cloud-init.disabled before the backup, or set cloud-init.* and add a disk with source=cloud-init:config';
 const NOT_IN_BACKUP = 'The backup does not contain this disk. Import it with "incus storage volume import"';
 
 /** What a VMA archive has besides the configuration. */
@@ -39,7 +40,7 @@ export function readProxmoxVm(text: string, backup?: BackupContent): Guest {
   items.omit(settings.matching(/^net\d+\.firewall$/), FIREWALL);
   items.omit(settings.from('agent'), 'Incus does not use the QEMU guest agent. Install incus-agent');
   const isSame = (key: string): boolean => /^(host|q35)$/.test(settings.text(key));
-  const hardware = 'The VM gets the CPU of the host and a Q35 chipset. Names of NICs in the guest may change';
+  const hardware = 'The VM gets the CPU of the host and a Q35 chipset';
   for (const key of ['cpu', 'machine']) items[isSame(key) ? 'skip' : 'omit'](settings.from(key), hardware);
   items.skip(settings.matching(/^(scsihw|vga|tablet|serial0)$/), BUILT_IN);
   const isEfi = settings.text('bios') === 'ovmf';

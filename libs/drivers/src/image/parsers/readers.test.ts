@@ -125,6 +125,30 @@ test('a vmx file gives the present disks by address, the static MAC address and 
   });
 });
 
+test('a vmx file with a TPM is read, and one that hides its disks is refused as encrypted', () => {
+  const encrypted = { 'encryption.keySafe': 'vmware:key/list/x', 'encryption.data': 'c2VhbGVk' };
+  const guest = readVmx(Buffer.from(vmxText({ ...encrypted, 'vtpm.present': 'TRUE', ...vmxDisk('nvme0:0', 'a.vmdk') })));
+  expect(guest).toMatchObject({ tpm: { value: '' }, disks: [{ file: 'a.vmdk' }] });
+  expect(omitted(guest)).toContain('data=(hidden) -> The encrypted settings');
+  expect(() => readVmx(Buffer.from(vmxText(encrypted)))).toThrow('The VM is encrypted');
+});
+
+test.each([
+  [{ connectionType: 'pvn', pvnID: '52 0a', vnet: 'VMnet2' }, '52 0a'],
+  [{ connectionType: 'nat', pvnID: '52 0a' }, 'nat'],
+  [{ 'opaqueNetwork.id': 'f1e2' }, 'f1e2'],
+])('a NIC of a vmx file with %j is in the network %s', (options, network) => {
+  const keys = Object.entries({ present: 'TRUE', ...options }).map(([key, value]) => [`ethernet0.${key}`, value] as const);
+  expect(readVmx(Buffer.from(vmxText(Object.fromEntries(keys)))).nics).toMatchObject([{ network }]);
+});
+
+test('the command and the addresses that Proxmox gives a container from outside are reported', () => {
+  const report = omitted(readProxmoxContainer(`${CONTAINER}entrypoint: nginx\nnet1: name=eth1,host-managed=1,ip=192.0.2.5/24\n`));
+  expect(report).toMatch(/ip=192.0.2.5\/24 -> The files[^]*entrypoint: nginx -> The container runs/);
+  expect(report).not.toContain('ip=dhcp');
+  expect(omitted(readProxmoxContainer(`${CONTAINER}ostype: unmanaged\n`))).toContain('ip=dhcp');
+});
+
 test.each(['parentFileNameHint="base.vmdk"\nRW 8 SPARSE "a.vmdk"', 'parentCID=ffffffff\nRW 8 VMFSSPARSE "a-delta.vmdk"'])(
   'a snapshot without a valid parent is not taken for a whole disk (%#)',
   (text) => expect(() => readVmdkDescriptor(Buffer.from(text))).toThrow('no valid parentCID'),

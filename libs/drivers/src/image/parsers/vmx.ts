@@ -16,10 +16,12 @@ const isTrue = (text: string): boolean => /^true$/i.test(text);
 export function readVmx(document: Buffer): Guest {
   const items = new Items();
   const settings = settingsOf(document, items);
-  if (settings.text('encryption.data') !== '') throw invalid('The VM is encrypted. Remove the encryption in VMware, and import it again');
+  const [disks, nics] = [disksOf(settings), nicsOf(settings)];
+  // A VM with a TPM always has encrypted settings. Whether a disk is encrypted too is in its own descriptor.
+  if (settings.text('encryption.data') !== '' && disks.length === 0)
+    throw invalid('The VM is encrypted. Remove the encryption in VMware, and import it again');
   if (settings.text('config.version') + settings.text('virtualhw.version') + settings.text('memsize') === '')
     throw invalid('Invalid vmx file: it has none of config.version, virtualHW.version and memSize');
-  const [disks, nics] = [disksOf(settings), nicsOf(settings)];
   for (const key of settings.keys.filter((one) => /^\w+(:\d+)?\.present$/.test(one) && !isTrue(settings.text(one))))
     items.skip(ofDevice(settings, key.replace('.present', '')), 'The device is not present');
   items.omit(settings.matching(/^(pcipassthru\d+\.|usb\.autoconnect)/), PASSTHROUGH);
@@ -28,6 +30,7 @@ export function readVmx(document: Buffer): Guest {
     "VMware's firmware settings cannot be read. With UEFI, the boot loader is searched on the EFI partition",
   );
   items.omit(settings.from('checkpoint.vmstate'), 'The memory of a suspended VM is lost: the guest boots as after a power cut');
+  items.omit(settings.matching(/^(encryption\.|vmx\.encryptiontype)/), 'The encrypted settings, such as the keys of a TPM, cannot be read');
   items.skip(settings.matching(HOUSEKEEPING), BOOKKEEPING);
   items.skip(settings.matching(CHIPSET), BUILT_IN);
   const isEfi = /^efi/i.test(settings.text('firmware'));
@@ -102,7 +105,10 @@ function nicsOf(settings: Settings): GuestNic[] {
     const text = (name: string): string => settings.text(`${id}.${name}`);
     const addresses = /^static$/i.test(text('addresstype')) ? ['address', 'generatedaddress'] : ['generatedaddress', 'address'];
     const address = addresses.find((name) => macOf(text(name)) !== undefined) ?? '';
-    const network = ['networkname', 'vnet', 'dvs.portgroupid', 'connectiontype'].find((name) => text(name) !== '') ?? '';
+    // A LAN segment of Workstation, and a segment of NSX, have only an ID.
+    const segment = /^pvn$/i.test(text('connectiontype')) ? ['pvnid'] : [];
+    const network =
+      [...segment, 'networkname', 'vnet', 'dvs.portgroupid', 'opaquenetwork.id', 'connectiontype'].find((name) => text(name) !== '') ?? '';
     const used = ['present', 'virtualdev', 'addresstype', 'startconnected', address, network];
     return {
       id,
