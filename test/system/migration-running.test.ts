@@ -51,3 +51,9 @@ test('an inconsistent copy succeeds although files vanish', () => {
   copy('loose', '--allow-inconsistent');
   expect(countIn('loose', 'seen')).toBeGreaterThan(1_000_000);
 }, 120_000);
+
+test('a running container that changes no file is copied', () => {
+  source.ok(['pause', 'c1']);
+  copy('idle');
+  expect([0, 1]).toContain(countIn('idle', 'unseen') - countIn('idle', 'seen'));
+}, 120_000);

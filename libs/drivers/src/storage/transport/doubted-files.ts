@@ -1,3 +1,4 @@
+import type { Writable } from 'node:stream';
 import type { Channel } from './channel.js';
 import { readingOnly, writingOnlyIn } from './enclosure.js';
 import { receiveStream, sendStream } from './stream-programs.js';
@@ -29,24 +30,30 @@ const MAYBE_RENAMED = `find "$@" -mindepth 1 -maxdepth 1 -type d -newerct "$0" -
 // find refuses a second {} among its arguments, so the next script is passed in the environment.
 const CHANGED = `export NEXT="$3" && find . -mindepth "$2" -newerct "$1" \\( -type f -print0 -o -type d -exec sh -c 'eval "$NEXT"' "$1" {} + \\)`;
 
-export async function sendDoubtedFiles(
+export const sendDoubtedFiles = (sidecar: string, directory: string, order: DoubtOrder): Promise<void> =>
+  listDoubtedFiles(sidecar, directory, () => order.channel.output(), order);
+
+/** Writes their relative paths, each with a NUL at its end. */
+export async function listDoubtedFiles(
   sidecar: string,
   directory: string,
-  { channel, signal, isLive, doubtedFromMs, hasFixedTop = false }: DoubtOrder,
+  open: () => Writable,
+  { signal, isLive, doubtedFromMs, hasFixedTop = false }: Omit<DoubtOrder, 'channel'>,
 ): Promise<void> {
   if (doubtedFromMs === undefined) return;
   // Status 1: a directory has vanished.
   const script = `cd "$0" && { ${CHANGED}${isLive ? ' || [ $? = 1 ]' : ''}; }`;
   const since = `@${(doubtedFromMs / 1000).toFixed(3)}`;
   const command = readingOnly(sidecar, directory, ['sh', '-c', script, directory, since, hasFixedTop ? '1' : '0', MAYBE_RENAMED]);
-  await sendStream(command, () => channel.output(), { signal });
+  await sendStream(command, open, { signal });
 }
 
 export async function backdateDoubtedFiles(
   sidecar: string,
   directory: string,
-  { channel, signal }: Pick<DoubtOrder, 'channel' | 'signal'>,
+  { channel, signal, doubtedFromMs }: DoubtOrder,
 ): Promise<void> {
+  if (doubtedFromMs === undefined) return;
   // Status 123: a path does not lead to a file here, so rsync sends it anyway. Some images give every file the time 0 or 1.
   const script = 'cd "$0" && { xargs --null --no-run-if-empty touch --no-create --no-dereference -m --date=@7 || [ $? = 123 ]; }';
   await receiveStream(writingOnlyIn(sidecar, directory, ['sh', '-c', script, directory]), () => channel.input(), {

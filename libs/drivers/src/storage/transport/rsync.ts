@@ -15,6 +15,8 @@ export interface RsyncOptions {
   readonly isExact?: boolean;
   /** Files of equal size are compared by content, whatever their times. Both ends must agree. */
   readonly byChecksum?: boolean | undefined;
+  /** Only the files of a list are sent, and none is deleted. Both ends must agree. */
+  readonly isOfList?: boolean;
   /** Files may vanish while they are sent: the instance runs. */
   readonly allowVanished?: boolean;
   readonly signal: AbortSignal;
@@ -27,6 +29,8 @@ export interface RsyncSendOptions extends RsyncOptions {
   readonly bandwidthLimit: string;
   /** A file in the directory that is left out, and left alone at the other end. */
   readonly without?: string | undefined;
+  /** With `isOfList`: writes the relative paths, each with a NUL at its end, and ends the stream. */
+  readonly writeList?: (to: Writable) => Promise<void>;
 }
 
 export interface RsyncReceiveOptions extends RsyncOptions {
@@ -41,13 +45,14 @@ const VANISHED = 24;
 const REST_MS_MAX = 30_000;
 
 /** Incus' set: what the other side makes of the same features has to fit. */
-function featureArguments({ features, isExact = false, byChecksum = false }: RsyncOptions): string[] {
+function featureArguments({ features, isExact = false, byChecksum = false, isOfList = false }: RsyncOptions): string[] {
   return [
     ...(byChecksum ? ['--checksum'] : []),
     ...(isExact ? ['--hard-links', '--acls'] : []),
     // SELinux labels are each host's own.
     ...(features.includes('xattrs') ? ['--xattrs', '--filter=-x security.selinux'] : []),
-    ...(features.includes('delete') ? ['--delete'] : []),
+    ...(isOfList ? ['--relative'] : []),
+    ...(features.includes('delete') && !isOfList ? ['--delete'] : []),
     ...(features.includes('compress') ? ['--compress', '--compress-level=2'] : []),
   ];
 }
@@ -58,7 +63,7 @@ function featureArguments({ features, isExact = false, byChecksum = false }: Rsy
  * @param sidecar Path of the native helper, which rsync starts to talk to the channel.
  */
 export async function sendByRsync(sidecar: string, source: string, channel: Channel, options: RsyncSendOptions): Promise<void> {
-  const { bandwidthLimit, without } = options;
+  const { bandwidthLimit, without, writeList } = options;
   const program = await startControlled(
     readingOnly(sidecar, source, [
       'rsync',
@@ -68,6 +73,7 @@ export async function sendByRsync(sidecar: string, source: string, channel: Chan
       '--partial',
       '--sparse',
       ...(without === undefined ? [] : [`--exclude=/${without}`]),
+      ...(writeList === undefined ? [] : ['--files-from=-', '--from0', '--ignore-missing-args']),
       ...(bandwidthLimit === '' ? [] : ['--bwlimit', bandwidthLimit]),
       ...featureArguments(options),
       // A different file system would refuse properties such as the compression.
@@ -81,9 +87,14 @@ export async function sendByRsync(sidecar: string, source: string, channel: Chan
     { env: ENVIRONMENT },
   );
   program.stdout.resume();
+  const listing = Promise.allSettled([Promise.resolve(writeList?.(program.stdin))]);
+  // rsync would wait for the rest of the list.
+  void listing.then(([{ status }]) => status === 'rejected' && program.stdin.end());
   const status = await converse(program, { from: program.control, to: program.control }, channel, options);
-  if (status.code === 0 || (status.code === VANISHED && options.allowVanished === true)) return;
-  throw new Fault('internal', `Rsync send failed: exit status ${status.code} (${status.said})`);
+  if (status.code !== 0 && !(status.code === VANISHED && options.allowVanished === true))
+    throw new Fault('internal', `Rsync send failed: exit status ${status.code} (${status.said})`);
+  const [listed] = await listing;
+  if (listed.status === 'rejected') throw listed.reason;
 }
 
 /**

@@ -17,7 +17,7 @@ export interface TransferType {
 /** A feature of disk transfers: holes are not sent. Only our own servers have it. */
 export const WITH_HOLES = 'holes';
 
-/** A feature of rsync transfers: files are compared by checksum, and a second pass begins with the changed files. Only our own servers have it. */
+/** A feature of rsync transfers: files are compared by checksum, in a second pass those that may have changed. Only our own servers have it. */
 export const WITH_CHECKSUMS = 'checksums';
 
 /** The transfer type for disks that corresponds to an rsync type. */

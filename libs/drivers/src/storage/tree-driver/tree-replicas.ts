@@ -94,7 +94,7 @@ export class TreeReplicas implements Replicas {
     if (!isDisk(tree) && (await mounted.trees.formatOf?.(path))?.['size'] !== undefined) await limitTo(mounted, path, tree);
     // Reflinks arrive as whole files, so a tree needs a quota. It is doubled because rsync writes a new file beside the old one.
     else if (bytes !== undefined) await limitInAdvance(mounted, path, { ...tree, config: { ...tree.config, size: String(2 * bytes) } });
-    if (order.doubtedFromMs !== undefined) await backdateDoubtedFiles(sidecar, path, order);
+    await backdateDoubtedFiles(sidecar, path, order);
     await receiveByRsync(sidecar, path, order.channel, { ...RSYNC, ...order, allowVanished: order.isLive });
   }
 

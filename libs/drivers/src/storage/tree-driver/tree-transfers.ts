@@ -33,8 +33,11 @@ import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeStreams, TreeParts } from './tree-parts.js';
 import { removeIfEmpty } from './tree-paths.js';
-import { backdateDoubtedFiles, sendDoubtedFiles } from '../transport/doubted-files.js';
+import { listDoubtedFiles } from '../transport/doubted-files.js';
 import { syncFileSystem } from '../trees/durable.js';
+
+/** Ends the second pass. The guest is frozen, so only the files that may have changed since the first pass are read. */
+const RECHECK = { isOfList: true, byChecksum: true } as const;
 
 /** Transfers volumes in the back end's stream format if both sides agreed on it. Otherwise files go by rsync, and disks as bytes. */
 export class TreeTransfers implements Transfers {
@@ -173,36 +176,37 @@ export class TreeTransfers implements Transfers {
   }
 
   private async sendFiles(path: string, pool: PoolSpec, order: SendOrder, pass: number): Promise<void> {
-    const { ofTwo, allowInconsistent } = order;
-    if (ofTwo?.isLast && order.type.features.includes(WITH_CHECKSUMS))
-      await sendDoubtedFiles(this.parts.sidecar, path, {
-        ...order,
-        isLive: allowInconsistent,
-        doubtedFromMs: ofTwo.sinceMs,
-        hasFixedTop: true,
-      });
-    await sendByRsync(this.parts.sidecar, path, order.channel, {
+    const { sidecar } = this.parts;
+    const { ofTwo, allowInconsistent, channel, signal } = order;
+    const options = {
       features: order.type.features,
-      byChecksum: comparesChecksums(order, pass),
       bandwidthLimit: pool.config['rsync.bwlimit'] ?? '',
       allowVanished: allowInconsistent || ofTwo?.isLast === false,
       without: order.type.method === 'disk' ? DISK_FILE : undefined,
-      signal: order.signal,
+      signal,
       onProgress: order.onProgress,
+    };
+    await sendByRsync(sidecar, path, channel, { ...options, byChecksum: comparesChecksums(order, pass) });
+    if (!ofTwo?.isLast || !options.features.includes(WITH_CHECKSUMS)) return;
+    const doubts = { signal, isLive: allowInconsistent, doubtedFromMs: ofTwo.sinceMs, hasFixedTop: true };
+    await sendByRsync(sidecar, path, channel, {
+      ...options,
+      ...RECHECK,
+      writeList: (to) => listDoubtedFiles(sidecar, path, () => to, doubts),
     });
   }
 
   private async receiveFiles(pool: PoolSpec, path: string, volume: VolumeSpec, order: ReceiveOrder, pass: number): Promise<void> {
-    if (pass > order.snapshots.length && order.type.features.includes(WITH_CHECKSUMS))
-      await backdateDoubtedFiles(this.parts.sidecar, path, order);
-    await receiveByRsync(this.parts.sidecar, path, order.channel, {
-      ...comparisonIn(order, pass),
+    const options = {
       // The instance runs. For the last pass the sender freezes it, unless the user allows an inconsistent copy.
       allowVanished: order.twice,
       features: order.type.features,
       signal: order.signal,
       onProgress: order.onProgress,
-    });
+    };
+    await receiveByRsync(this.parts.sidecar, path, order.channel, { ...options, ...comparisonIn(order, pass) });
+    if (pass > order.snapshots.length && options.features.includes(WITH_CHECKSUMS))
+      await receiveByRsync(this.parts.sidecar, path, order.channel, { ...options, ...RECHECK });
     await this.parts.check.admit(pool, volume, path, 'outside');
   }
 }
