@@ -25,7 +25,7 @@ import type { FullDiskRequests } from './full-disk-requests.js';
 import { makeInert } from './inert-replies.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
 import { callerBehind } from './own-requests.js';
-import { lingerAfterRefusal } from './refused-uploads.js';
+import { lingerAfterRefusal } from '../member/refused-uploads.js';
 import type { RepeatedRequests } from './repeated-requests.js';
 import { Reply } from './reply.js';
 import { acceptStale, isRemembered } from './stale-answers.js';
@@ -164,7 +164,7 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
   fastify.addHook('onSend', (request, reply, _payload, done) => {
     // Node takes the socket from a request whose body was given up.
     if (((request.raw.socket as Socket | null) ?? reply.raw.socket)?.destroyed === true) auditor?.ended(request, reply);
-    lingerAfterRefusal(request.raw, reply.raw);
+    lingerAfterRefusal(request.raw, reply.raw, reply.statusCode);
     done();
   });
   fastify.addHook('onResponse', async (request, reply) => {
@@ -197,7 +197,10 @@ async function passOn(router: MemberRouter, node: NodeRecord, request: FastifyRe
   } catch (error) {
     // The reply is taken from Fastify: it is answered here as it would be there.
     const { status, message } = answerFor(error);
-    if (!reply.raw.headersSent) reply.raw.writeHead(status, { 'content-type': 'application/json' });
+    if (!reply.raw.headersSent) {
+      lingerAfterRefusal(request.raw, reply.raw, status);
+      reply.raw.writeHead(status, { 'content-type': 'application/json' });
+    }
     reply.raw.end(errorBody(status, message));
   }
 }

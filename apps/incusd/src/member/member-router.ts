@@ -28,6 +28,7 @@ import { objectsOfServer, serverForWitness } from './witness-routing.js';
 import { holderOfBucketBackup } from '@incus/db/repositories/storage/exports.repository.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { requireSameInstance } from './same-instance.js';
+import { lingerAfterRefusal } from './refused-uploads.js';
 
 /** Hop-by-hop, or answered for by the connection between members itself: the other member is told who asks, not how that was proved. */
 const NOT_PASSED_ON = new Set([
@@ -316,7 +317,9 @@ export class MemberRouter {
       answer = await answered;
       for (const [name, value] of Object.entries(answer.headers))
         if (value !== undefined && name !== 'connection' && name !== 'keep-alive') response.setHeader(name, value);
-      response.writeHead(answer.statusCode ?? 502).flushHeaders();
+      const status = answer.statusCode ?? 502;
+      lingerAfterRefusal(request, response, status);
+      response.writeHead(status).flushHeaders();
       await pipeline(answer, response, { end: false });
       response.end();
     } catch (error) {

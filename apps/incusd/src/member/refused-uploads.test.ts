@@ -6,9 +6,8 @@ import { lingerAfterRefusal } from './refused-uploads.js';
 
 test('a refused client can finish its upload, and then the server closes the connection', async () => {
   const server = createServer((request, response) => {
-    response.statusCode = 400;
-    lingerAfterRefusal(request, response);
-    response.end('refused');
+    lingerAfterRefusal(request, response, 400);
+    response.writeHead(400).end('refused');
   }).listen(0, '127.0.0.1');
   server.keepAliveTimeout = 0;
   await once(server, 'listening');
