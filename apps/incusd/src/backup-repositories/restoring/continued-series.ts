@@ -47,14 +47,18 @@ export async function keptPolicy(
   const policy = restored.config[KEEP_KEY] ?? '';
   if (continued === undefined) return {};
   const { latest, finalKeep } = continued;
-  // Without a key of its own, a dependent volume would get that of its instance.
-  if (policy === '') return finalKeep && isTrue(restored.config['dependent']) ? { [KEEP_KEY]: finalKeep } : {};
+  // Without a key of its own, a dependent volume gets that of its instance. Everything else keeps all backups.
+  if (policy === '' && !isTrue(restored.config['dependent'])) return {};
   // An earlier backup is often restored because the latest one is damaged.
   const [read] = await Promise.allSettled([latest.id === restored.backup.id ? Promise.resolve(restored.config) : configOf(latest)]);
   signal.throwIfAborted();
   const latestKeep = read.status === 'fulfilled' ? (read.value[KEEP_KEY] ?? '') : '';
-  const wider = widerPolicy(widerPolicy(policy, latestKeep), finalKeep ?? policy);
+  const policies = [policy, latestKeep, finalKeep ?? policy];
+  const [first = '', ...later] = policy === '' ? policies.filter(Boolean) : policies;
+  const wider = later.reduce(widerPolicy, first);
   if (wider === policy) return {};
-  warn(`${KEEP_KEY} is ${wider} instead of ${policy}, so that no prune removes backups that a later value was to keep`);
+  warn(
+    `${KEEP_KEY} is ${wider} instead of ${policy || 'that of the instance'}, so that no prune removes backups that a later value was to keep`,
+  );
   return { [KEEP_KEY]: wider };
 }
