@@ -43,6 +43,7 @@ import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { Undo } from '@incus/base/undo.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
+import { snapshotTime } from '../snapshots/compare-snapshots.js';
 
 type ImportedSnapshot = Omit<NewStorageVolumeSnapshot, 'volumeId'>;
 
@@ -201,7 +202,7 @@ export class VolumeImportService {
     if (!isVolumeContentType(contentType)) throw invalid('Invalid volume content type name');
     const key = this.keyOf(view, caller, pool, name);
     if (findStorageVolume(view, key) !== undefined) throw conflict(`Volume ${quote(name)} already exists in pool ${quote(pool)}`);
-    const now = clock.timestamp();
+    const now = snapshotTime(clock.nowMs());
     const known = (config: ConfigMap): ConfigMap => knownConfig(driver, { type: 'custom', name: '', contentType }, config);
     this.mounts.requireKnownToMembers(known(described.config));
     return {

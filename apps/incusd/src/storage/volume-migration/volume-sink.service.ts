@@ -35,7 +35,7 @@ import { progressOn } from '../migration/transfer-progress.js';
 import type { Operation } from '../../operations/operation.js';
 import { StoreOf } from '../../store.port.js';
 import { knownConfig } from '../core/known-config.js';
-import { compareSnapshots, NO_DIFFERENCE } from '../snapshots/compare-snapshots.js';
+import { compareSnapshots, NO_DIFFERENCE, snapshotTime } from '../snapshots/compare-snapshots.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { checkFree, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
@@ -268,7 +268,7 @@ const arriving = (offer: MigrationHeader): Arriving[] =>
     // A double cannot hold these nanoseconds exactly: the error is a few hundred in either direction.
     const ms = Math.round(createdAtS / NANOSECONDS);
     const isTime = ms > 0 && ms < 8.64e15;
-    return { name, createdAt: new Date(isTime ? ms : clock.nowMs()).toISOString(), expiresAt: undefined };
+    return { name, createdAt: isTime ? new Date(ms).toISOString() : snapshotTime(clock.nowMs()), expiresAt: undefined };
   });
 
 /** A snapshot may be larger than the disk is now. Nobody says how large an ISO image is. */
