@@ -45,7 +45,8 @@ const report = new ClusterReport();
 for (const { name, program } of flavours()) {
   if (sections.includes('join'))
     await onCluster(name, { members: 1 + JOINS, spares: 0, program }, async (group) => report.joined(name, group.joinMs));
-  if (sections.includes('joins'))
+  // Stock refuses a join while a different one is in progress.
+  if (sections.includes('joins') && program === OURS)
     await onCluster(name, { members: 1, spares: JOINERS, program }, async (group) => {
       report.joinedAtOnce(name, JOINERS, await joinAtOnce(group));
     });

@@ -24,11 +24,9 @@ async function prepare(needs) {
   const steps = preparationsNamed(needs);
   const packages = steps.flatMap(({ installs = [] }) => installs);
   await confirmInstallation(packages, { yes: args.includes('--yes') });
-  for (const { name } of steps) {
-    const prepared = await runPreparation(name, process.env);
-    if (prepared === undefined) throw new Error(`The preparation "${name}" failed`);
-    Object.assign(process.env, prepared.environment);
-  }
+  // Their variables are not passed on: with them, every benchmark would use the stock client.
+  for (const { name } of steps)
+    if ((await runPreparation(name, process.env)) === undefined) throw new Error(`The preparation "${name}" failed`);
 }
 
 function runAll() {

@@ -33,9 +33,10 @@ class Tenant {
     daemon.ok(['project', 'create', project, ...rules.flatMap((rule) => ['-c', rule])]);
     daemon.ok(['profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=default', '--project', project]);
     daemon.ok(['image', 'import', join(daemon.dir, 'image.tar.xz'), '--alias', 'busybox', '--project', project]);
-    daemon.ok(['auth', 'group', 'create', project]);
-    daemon.ok(['auth', 'role', 'add', project, 'operator', `project/${project}`]);
-    this.client = new TenantClient(/incus_[\w-]+/.exec(daemon.ok(['auth', 'token', 'create', project, '--groups', project]))?.[0] ?? '');
+    const auth = (...args: string[]): string => daemon.ok(['auth', ...args], { client: 'ours' });
+    auth('group', 'create', project);
+    auth('role', 'add', project, 'operator', `project/${project}`);
+    this.client = new TenantClient(/incus_[\w-]+/.exec(auth('token', 'create', project, '--groups', project))?.[0] ?? '');
   }
 
   async attempt(method: Call['method'], path: string, body?: object): Promise<string> {
