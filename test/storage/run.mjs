@@ -1,7 +1,7 @@
 /**
  * `npm run test:storage -- zfs lvm lvm-thick`: the suite of storage drivers for kinds of pools that the host's kernel may lack, in a
- * machine under QEMU. `--match TEXT` runs some cases only. What passes as a whole is noted in passed.generated.json, which the page on
- * compatibility quotes. Instead of the suite, `--tour` runs the installed daemon with containers on such pools, `--hardware` with USB and
+ * machine under QEMU. `--match TEXT` runs some cases only. `--record` notes a whole pass in passed.generated.json, for the page on
+ * compatibility. Instead of the suite, `--tour` runs the installed daemon with containers on such pools, `--hardware` with USB and
  * PCI devices, `--exchange` beside a stock one, and `--takeover incus` or `--takeover lxd` has `lxd-to-incus` take such pools over and
  * give them back, after it was killed at each of its steps. `--speed` measures commands beside a stock daemon, for docs/reference/performance.md.
  * `--zfs-peers` exchanges ZFS streams with a stock daemon, and runs containers with delegated datasets and in block mode.
@@ -70,6 +70,7 @@ const { values, positionals } = parseArgs({
   options: {
     match: { type: 'string', default: '' },
     yes: { type: 'boolean', default: false },
+    record: { type: 'boolean', default: false },
     tour: { type: 'boolean' },
     backups: { type: 'boolean' },
     networks: { type: 'boolean' },
@@ -147,7 +148,7 @@ async function runSuite(together) {
       /** @type {{ kind: string, name?: string, seconds?: number, error?: string, isEnd?: boolean }} */
       const { kind, name, seconds, error, isEnd } = JSON.parse(line);
       if (isEnd) {
-        if (values.match === '' && !failed.includes(kind)) note(kind, versions);
+        if (values.record && values.match === '' && !failed.includes(kind)) note(kind, versions);
         return;
       }
       console.log(

@@ -82,7 +82,7 @@ ${readFileSync(join(import.meta.dirname, 'data/compatibility-notes.md'), 'utf8')
 
 ## Tested versions of ZFS, LVM and Ceph
 
-Each row is the newest run in which the whole storage driver suite passed, including its crash tests. It does not cover later changes to the driver, or later cases.
+Each row is the newest recorded run in which the whole storage driver suite passed, including its crash tests. It does not cover later changes to the driver, or later cases.
 
 ${table(
   ['Pools', 'Date', 'Cases', 'Linux', 'Tools'],

@@ -9,7 +9,7 @@ import { nameOf } from './select.mjs';
 /** Every file that has run in this clone. */
 export const MEASURED = '.build/test-durations.json';
 /** The long files only, for a fresh clone. */
-const RECORDED = 'tools/test/durations.json';
+export const RECORDED = 'tools/test/durations.json';
 const LONG_SECONDS = 10;
 
 /** @type {(file: string) => Record<string, number>} */

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { RECORDED } from './durations.mjs';
 import { root } from './place.mjs';
 import { freshSeed } from './seed.mjs';
 import { nameOf } from './select.mjs';
@@ -14,8 +15,6 @@ import { SUITES } from './suites.mjs';
  * @typedef {{ sources: string, tier: Tier, result: Result }} Entry
  */
 
-/** Runs write these, or only schedule by them. */
-const NOT_INPUTS = ['test/storage/passed.generated.json', 'tools/test/durations.json'];
 /** Of the files at the top, a log that the user keeps there is no input. */
 const INPUT = /\/|\.(json|mjs|md)$/;
 
@@ -49,7 +48,7 @@ export class Journal {
     this.#path = join(root, '.build/test-runs', `${name}.json`);
     this.#tier = tier;
     this.#testSources = new Map(files.filter(isTest).map((file) => [file, digest([file])]));
-    this.#sharedSources = digest(files.filter((file) => INPUT.test(file) && !this.#testSources.has(file) && !NOT_INPUTS.includes(file)));
+    this.#sharedSources = digest(files.filter((file) => INPUT.test(file) && !this.#testSources.has(file) && file !== RECORDED));
     /** @type {{ seed: number, entries: [string, Entry][] } | undefined} */
     const saved = resume && existsSync(this.#path) ? JSON.parse(readFileSync(this.#path, 'utf8')) : undefined;
     this.seed = seed ?? saved?.seed ?? freshSeed();
