@@ -1,4 +1,5 @@
 import type { Writable } from 'node:stream';
+import type { Clock } from '@incus/base/clock.js';
 import type { Channel } from './channel.js';
 import { readingOnly, writingOnlyIn } from './enclosure.js';
 import { receiveStream, sendStream } from './stream-programs.js';
@@ -10,6 +11,12 @@ import { receiveStream, sendStream } from './stream-programs.js';
 
 /** The times of files come from a coarse clock, which may be behind by so much. */
 export const FILE_TICK_MS = 50;
+
+/** @returns A function that gives a time before every change of a file from now on, also after the clock was set back. */
+export function markFileTime(clock: Pick<Clock, 'nowMs'>): () => number {
+  const [markMs, monotonicMs] = [clock.nowMs(), performance.now()];
+  return () => Math.min(markMs, clock.nowMs() - (performance.now() - monotonicMs)) - FILE_TICK_MS;
+}
 
 interface DoubtOrder {
   readonly channel: Channel;

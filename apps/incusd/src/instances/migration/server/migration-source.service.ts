@@ -4,7 +4,7 @@ import { GENERATION_KEY, SOURCE_REPLACED } from '@incus/api/instances/generation
 import type { InstancePostTarget } from '@incus/api/instances/instance-migration.js';
 import { CRIU_NONE } from '@incus/drivers/storage/transport/migration-messages.js';
 import { isStream } from '@incus/drivers/storage/transport/volume-transfer.js';
-import { FILE_TICK_MS } from '@incus/drivers/storage/transport/doubted-files.js';
+import { markFileTime } from '@incus/drivers/storage/transport/doubted-files.js';
 import { type Caller, link } from '../../../access/caller.js';
 import { demandInstanceFiles } from '../../../access/referenced-objects.js';
 import { clock } from '../../../clock.js';
@@ -131,14 +131,14 @@ export class MigrationSourceService {
       onProgress: progressOn(operation, instance.name),
     };
     const passes = runs && type.method === 'rsync' && answer.criu === CRIU_NONE ? 2 : 1;
-    const sinceMs = clock.nowMs() - FILE_TICK_MS;
+    const sinceMs = markFileTime(clock);
     const transfer = async (pass: number): Promise<void> => {
       const send = (): Promise<void> =>
         this.transfers.send(volume, snapshot?.name, {
           ...order,
           refresh: refresh && pass === 0,
           snapshots: pass === 0 ? accepted.snapshots : [],
-          ofTwo: passes === 2 ? { isLast: pass === 1, sinceMs } : undefined,
+          ofTwo: passes === 2 ? { isLast: pass === 1, sinceMs: sinceMs() } : undefined,
         });
       // Files may change during the first pass; the second pass, with the guest frozen, corrects them.
       const mayChange = snapshot !== undefined || options.allowInconsistent || isStream(type.method);
