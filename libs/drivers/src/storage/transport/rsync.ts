@@ -15,8 +15,6 @@ export interface RsyncOptions {
   readonly isExact?: boolean;
   /** Files of equal size are compared by content, whatever their times. Both ends must agree. */
   readonly byChecksum?: boolean | undefined;
-  /** Only the files of a list are sent, and none is deleted. Both ends must agree. */
-  readonly isOfList?: boolean;
   /** Files may vanish while they are sent: the instance runs. */
   readonly allowVanished?: boolean;
   readonly signal: AbortSignal;
@@ -29,13 +27,15 @@ export interface RsyncSendOptions extends RsyncOptions {
   readonly bandwidthLimit: string;
   /** A file in the directory that is left out, and left alone at the other end. */
   readonly without?: string | undefined;
-  /** With `isOfList`: writes the relative paths, each with a NUL at its end, and ends the stream. */
+  /** Only these files are sent, and none is deleted. It writes their relative paths, each with a NUL at its end, and ends the stream. */
   readonly writeList?: (to: Writable) => Promise<void>;
 }
 
 export interface RsyncReceiveOptions extends RsyncOptions {
   /** No file is skipped for its size and time. The sender need not know. */
   readonly ignoresTimes?: boolean;
+  /** The sender uses `writeList`. */
+  readonly isOfList?: boolean;
 }
 
 const ENVIRONMENT = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' } as const;
@@ -45,7 +45,7 @@ const VANISHED = 24;
 const REST_MS_MAX = 30_000;
 
 /** Incus' set: what the other side makes of the same features has to fit. */
-function featureArguments({ features, isExact = false, byChecksum = false, isOfList = false }: RsyncOptions): string[] {
+function featureArguments({ features, isExact = false, byChecksum = false }: RsyncOptions, isOfList = false): string[] {
   return [
     ...(byChecksum ? ['--checksum'] : []),
     ...(isExact ? ['--hard-links', '--acls'] : []),
@@ -75,7 +75,7 @@ export async function sendByRsync(sidecar: string, source: string, channel: Chan
       ...(without === undefined ? [] : [`--exclude=/${without}`]),
       ...(writeList === undefined ? [] : ['--files-from=-', '--from0', '--ignore-missing-args']),
       ...(bandwidthLimit === '' ? [] : ['--bwlimit', bandwidthLimit]),
-      ...featureArguments(options),
+      ...featureArguments(options, writeList !== undefined),
       // A different file system would refuse properties such as the compression.
       ...(options.features.includes('xattrs') ? ['--filter=-x btrfs.*'] : []),
       '-e',
@@ -120,7 +120,7 @@ export async function receiveByRsync(
     // Times are compared to the nanosecond.
     '--modify-window=-1',
     ...(options.ignoresTimes === true ? ['--ignore-times'] : []),
-    ...featureArguments(options),
+    ...featureArguments(options, options.isOfList),
     '.',
     `${target}/`,
   ]);

@@ -36,9 +36,6 @@ import { removeIfEmpty } from './tree-paths.js';
 import { listDoubtedFiles } from '../transport/doubted-files.js';
 import { syncFileSystem } from '../trees/durable.js';
 
-/** Ends the second pass. The guest is frozen, so only the files that may have changed since the first pass are read. */
-const RECHECK = { isOfList: true, byChecksum: true } as const;
-
 /** Transfers volumes in the back end's stream format if both sides agreed on it. Otherwise files go by rsync, and disks as bytes. */
 export class TreeTransfers implements Transfers {
   readonly replicate: Transfers['replicate'];
@@ -88,7 +85,7 @@ export class TreeTransfers implements Transfers {
     const path = sourcePath({ pool, from });
     await trees.reach(path);
     // After a flush, the next write through a memory mapping changes the times of its file again.
-    if (order.ofTwo?.isLast === false) await syncFileSystem(path);
+    if (order.ofTwo?.isLast === false && order.type.features.includes(WITH_CHECKSUMS)) await syncFileSystem(path);
     if ('snapshot' in from || !trees.clonesAtOnce) return this.sendTree(path, from, pool, order, order.snapshots.length);
     const still = this.parts.pools.stagingPath(pool, 'send');
     try {
@@ -188,10 +185,11 @@ export class TreeTransfers implements Transfers {
     };
     await sendByRsync(sidecar, path, channel, { ...options, byChecksum: comparesChecksums(order, pass) });
     if (!ofTwo?.isLast || !options.features.includes(WITH_CHECKSUMS)) return;
+    // The guest is frozen, so only the files that may have changed since the first pass are read.
     const doubts = { signal, isLive: allowInconsistent, doubtedFromMs: ofTwo.sinceMs, hasFixedTop: true };
     await sendByRsync(sidecar, path, channel, {
       ...options,
-      ...RECHECK,
+      byChecksum: true,
       writeList: (to) => listDoubtedFiles(sidecar, path, () => to, doubts),
     });
   }
@@ -206,7 +204,7 @@ export class TreeTransfers implements Transfers {
     };
     await receiveByRsync(this.parts.sidecar, path, order.channel, { ...options, ...comparisonIn(order, pass) });
     if (pass > order.snapshots.length && options.features.includes(WITH_CHECKSUMS))
-      await receiveByRsync(this.parts.sidecar, path, order.channel, { ...options, ...RECHECK });
+      await receiveByRsync(this.parts.sidecar, path, order.channel, { ...options, isOfList: true, byChecksum: true });
     await this.parts.check.admit(pool, volume, path, 'outside');
   }
 }
