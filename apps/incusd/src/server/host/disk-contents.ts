@@ -1,4 +1,5 @@
 import { type BlockDevice, mountsOf, partsOf, volumeGroupsOf } from '@incus/drivers/host/disks/disk-list.js';
+import { isWithin } from '@incus/base/paths.js';
 
 const MOUNTS_MAX = 3;
 const SWAP = '[SWAP]';
@@ -31,7 +32,7 @@ export function contentsOf(disk: BlockDevice, ownFolder: string): string[] {
  */
 export function holdsSource(disk: BlockDevice, source: string, mountPoints: readonly string[]): boolean {
   if (source.startsWith('/')) {
-    const above = mountPoints.filter((point) => point === '/' || `${source}/`.startsWith(`${point}/`));
+    const above = mountPoints.filter((point) => isWithin(source, point));
     return mountsOf(disk).includes(above.sort((a, b) => b.length - a.length)[0] ?? '');
   }
   const names = partsOf(disk).flatMap(({ uuid, label, fstype }) => [uuid, fstype === 'zfs_member' ? label : null]);

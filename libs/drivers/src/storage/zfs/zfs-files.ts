@@ -1,4 +1,5 @@
 import { isTrue } from '@incus/api/values/go-text.js';
+import { isWithin } from '@incus/base/paths.js';
 import { bytesOf } from '../../host/disks/block-device.js';
 import { runOk } from '../programs/programs.js';
 import type { VolumeSpec } from '../contract/specs.js';
@@ -123,7 +124,7 @@ export class ZfsFiles extends ZfsTrees {
   override async hide(path: string): Promise<void> {
     await super.hide(path);
     for (const [place, view] of this.views) {
-      if (place !== path && !place.startsWith(`${path}/`)) continue;
+      if (!isWithin(place, path)) continue;
       await this.destroy(view);
       this.views.delete(place);
     }
