@@ -92,9 +92,10 @@ images() { # FROM TO
     client image import /mnt/image/* $2: --alias file-$1; client create $2:file-$1 $2:f-$1 --vm; is \$(content $2 f-$1) \$(content $1 v-$1)"
 }
 
-# Writes "guest ready" to the serial port: DS=0, SI=text, CX=12, DX=0x3f8, cld, rep outsb, and hlt for ever.
+# Writes "guest ready" to the serial port: cli, DS=0, SI=text, CX=12, DX=0x3f8, cld, rep outsb, and hlt for ever.
+# Without cli, the timer interrupt of SeaBIOS writes the end of its own output into the text.
 boot_sector() {
-  printf '\x31\xc0\x8e\xd8\xbe\x13\x7c\xb9\x0c\x00\xba\xf8\x03\xfc\xf3\x6e\xf4\xeb\xfdguest ready\n%479s\x55\xaa' ''
+  printf '\xfa\x31\xc0\x8e\xd8\xbe\x14\x7c\xb9\x0c\x00\xba\xf8\x03\xfc\xf3\x6e\xf4\xeb\xfdguest ready\n%478s\x55\xaa' ''
 }
 # A server boots what the other one has made: a VM with a snapshot, by an exported file, and an image.
 # By BIOS, because the outer QEMU aborts when nested UEFI firmware writes CR8 while an interrupt is pending.
