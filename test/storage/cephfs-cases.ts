@@ -267,8 +267,13 @@ async function createsFileSystem(bed: Bed): Promise<void> {
 
   const failure = await Bed.make(bed.kind, bed.place, 'made', { source: 'made', 'cephfs.cluster_name': 'none' }).then(ignore, messageOf);
   assert.match(failure ?? '', /ceph fs ls/);
-  shell('cd /etc/ceph; cp ceph.conf second.conf');
-  await (await Bed.make(bed.kind, bed.place, 'made', { source: 'made/again', 'cephfs.cluster_name': 'second' })).remove();
+  // Each cluster has its own keyring, and nothing may fall back on that of the default cluster.
+  shell('cd /etc/ceph; cp ceph.conf second.conf; mv ceph.client.admin.keyring second.client.admin.keyring');
+  try {
+    await (await Bed.make(bed.kind, bed.place, 'made', { source: 'made/again', 'cephfs.cluster_name': 'second' })).remove();
+  } finally {
+    shell('cd /etc/ceph; mv second.client.admin.keyring ceph.client.admin.keyring');
+  }
 }
 
 async function silence(bed: Bed): Promise<void> {
