@@ -17,8 +17,8 @@ const DATABASE_BYTES = 40 * KiB;
  * the frames, the precision of the cut and the small files. The third snapshot exists while it is written.
  */
 const BOUND = TUNING.snapshotEveryBytes + TUNING.retainBytes + 5 * TUNING.segmentBytes + TUNING.reserveBytes + 3 * DATABASE_BYTES;
-/** Eight of them fill a segment. */
-const COMMAND_BYTES = 3960;
+/** Eight of them fit into a segment, with its head and their frames. With seven, the unused ends would take the margin of the formula. */
+const COMMAND_BYTES = 3900;
 /** The log counts its bytes in steps of a sixteenth of `retainBytes`. */
 const COMMANDS_TO_SNAPSHOT = (TUNING.snapshotEveryBytes + TUNING.retainBytes / 8) / COMMAND_BYTES;
 
