@@ -111,7 +111,7 @@ withBrowser('logins to the console', () => {
     await alice.inspect('overview-no-role');
 
     ok('auth', 'identity', 'add', 'bob', 'claim/engineering');
-    await alice.click('Your account');
+    await alice.choose('Account', 'Your account');
     await alice.row('the whole server').waitFor();
     await alice.sees('oidc/alice@example.org');
     await alice.choose('Account', 'Log out');
