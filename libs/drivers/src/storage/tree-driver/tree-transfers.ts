@@ -85,7 +85,7 @@ export class TreeTransfers implements Transfers {
     const path = sourcePath({ pool, from });
     await trees.reach(path);
     // After a flush, the next write through a memory mapping changes the times of its file again.
-    if (order.ofTwo?.isLast === false && order.type.features.includes(WITH_CHECKSUMS)) await syncFileSystem(path);
+    if (order.ofTwo?.isLast === false) await syncFileSystem(path);
     if ('snapshot' in from || !trees.clonesAtOnce) return this.sendTree(path, from, pool, order, order.snapshots.length);
     const still = this.parts.pools.stagingPath(pool, 'send');
     try {
