@@ -125,7 +125,6 @@ describeIf(possible, 'needs root and stock Incus 6.0')('our command line and the
       'info run',
       'info off',
       'info --resources',
-      'operation list',
       'query /1.0',
       'query /1.0/instances/run',
       'query --raw /1.0/instances',
@@ -145,6 +144,19 @@ describeIf(possible, 'needs root and stock Incus 6.0')('our command line and the
         return;
       }
       expect(expectSame(line).status).toBe(0);
+    });
+
+    test('incus operation list', async () => {
+      daemon.ok(['exec', 'run', 'true'], { client: 'stock' });
+      // The daemon drops an operation five seconds after its end, which may be between two clients.
+      const compareIfSteady = (): boolean => {
+        const before = run('stock', 'operation list');
+        const ours = run('ours', 'operation list');
+        if (run('stock', 'operation list').stdout !== before.stdout) return false;
+        expect(ours).toEqual({ ...before, status: 0 });
+        return true;
+      };
+      await until(compareIfSteady, 10_000, 'a list of operations that does not change');
     });
   });
 
