@@ -135,10 +135,10 @@ describe('three members, driven by the stock client where there is one', () => {
   test('the third one joins by a token of the second, and no other cluster after that', async () => {
     const address = `127.0.0.1:${await freeClusterPort()}`;
     await answerJoin(daemon(2), 'ours', { address, token: tokenFor(1, 'three') });
+    expect(members(2).filter(({ roles }) => roles.includes('database'))).toHaveLength(3);
     const again = daemon(2).incus(['admin', 'init', '--preseed'], { input: preseed('127.0.0.1:1', tokenFor(1, 'four')) });
     expect(again.stderr).toContain('This server is already clustered');
     for (const at of [0, 1, 2]) expect(members(at).map((member) => member.server_name)).toEqual(['one', 'two', 'three']);
-    await until(() => members(2).every((member) => member.roles.includes('database')), 30_000, 'three voters');
     expect(daemon(2).ok(['profile', 'list', '-f', 'csv'])).toContain('before');
   });
 

@@ -21,7 +21,6 @@ beforeAll(async () => {
   cluster.ok(1, 'storage', 'create', 'pool', 'dir');
   cluster.ok(1, 'profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=pool');
   cluster.ok(1, 'init', '--empty', 'c3', '--target', 'm3');
-  await until(() => votersSeenBy(cluster.member(1)).length === 3, 30_000, 'three voters');
 });
 afterAll(() => cluster.dispose());
 

@@ -62,7 +62,7 @@ describe.each(clients)('a tour of three members by the %s client', (client) => {
     expect(again.status).not.toBe(0);
     on(2).ok(['admin', 'init', '--preseed'], { client, input: preseed(addresses[1] ?? '', invited('three')) });
     for (const at of [0, 1, 2]) expect(rows(at, 'cluster', 'list', '--format', 'csv', '--columns', 'n')).toEqual(['one', 'three', 'two']);
-    await until(() => votersSeenBy(on(2)).length === 3, 30_000, 'three voters');
+    expect(votersSeenBy(on(2))).toHaveLength(3);
     expect(does(0, 'cluster', 'list-tokens', '--format', 'csv').trim()).toBe('');
   });
 

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { LogMemberStatus, LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import { type MemberFacts, nextChange, standbysOf } from './voter-choice.js';
+import { lacksVoters, type MemberFacts, nextChange, standbysOf } from './voter-choice.js';
 
 /** `v` a voter, `l` a learner that has caught up; upper case: out of reach. The first one leads. */
 function group(...members: readonly string[]): LogStatus {
@@ -83,4 +83,16 @@ test('for any group the changes converge and never demote the leader', () => {
       if (size >= 3) expect(voters).toBe(3);
     }
   }
+});
+
+test.each([
+  ['vl', 3, false],
+  ['vll', 3, true],
+  ['vvl', 3, true],
+  ['vvv', 3, false],
+  ['vvvll', 3, false],
+  ['vvvl', 5, false],
+  ['vvvvl', 5, true],
+])('the members %s, of which %i may vote, lack voters: %s', (members, votersMax, expected) => {
+  expect(lacksVoters(group(...members.split('')), votersMax)).toBe(expected);
 });

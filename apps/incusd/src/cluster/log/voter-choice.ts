@@ -17,6 +17,12 @@ export interface RoleChange {
 
 const votersOf = (status: LogStatus): LogMemberStatus[] => status.members.filter((member) => member.kind === 'voter');
 
+/** Whether the cluster would survive more failures after promoting learners. Only an odd number of voters gains anything. */
+export function lacksVoters(status: LogStatus, votersMax: number): boolean {
+  const possible = Math.min(status.members.length, votersMax);
+  return votersOf(status).length < (possible % 2 === 0 ? possible - 1 : possible);
+}
+
 /** Learners that could vote, sorted by how well they spread the voters over failure domains. */
 export function heirsOf(status: LogStatus, facts: MemberFacts, without?: string): LogMemberStatus[] {
   const present = votersOf(status).filter((member) => member.id !== without && !facts.isGone(member.id));
