@@ -181,7 +181,7 @@ export const SUITES = [
   ...['zfs', 'lvm', 'lvm-thick', 'lvmcluster', 'ceph', 'cephfs'].map((kind) => inGuest(kind, kind, 'driver-suite.ts', STORAGE)),
   inGuest('tour', '--tour', 'tour.sh', STORAGE),
   inGuest('tour-cephfs', '--tour cephfs', 'tour-cephfs.sh', STORAGE),
-  inGuest('two-hosts', '--two-hosts', 'two-hosts', STORAGE, CLUSTER),
+  { ...inGuest('two-hosts', '--two-hosts', 'two-hosts', STORAGE, CLUSTER), cores: 'all' },
   inGuest('zfs-peers', '--zfs-peers', 'zfs-peers.sh', STORAGE),
   inGuest('backups', '--backups', 'backups.sh', BACKUPS),
   inGuest('takeover-incus', '--takeover incus', 'takeover.sh', TAKEOVER, STORAGE),
