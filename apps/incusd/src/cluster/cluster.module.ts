@@ -30,6 +30,7 @@ import { ClusterBootstrap } from './join/cluster-bootstrap.service.js';
 import { JoinExamination } from './join/join-examination.js';
 import { EngineChoice } from './join/engine-choice.js';
 import { JoinEntry } from './join/join-entry.js';
+import { JoinPromotions } from './join/join-promotions.js';
 import { ClusterCertificateReconciler } from './members/cluster-certificate.reconciler.js';
 import { UpgradeController } from './upgrade/upgrade.controller.js';
 import { UpgradeRunner } from './upgrade/upgrade-runner.js';
@@ -55,6 +56,7 @@ import { UpgradeService } from './upgrade/upgrade.service.js';
     EngineChoice,
     JoinExamination,
     JoinEntry,
+    JoinPromotions,
     LogSwitch,
     MembershipSwitch,
     FailedJoinSweeper,

@@ -7,26 +7,19 @@ import type { Store } from '@incus/db/store/store.js';
 import { asksForWitness } from '@incus/api/cluster/witness.js';
 import type { Caller } from '../../access/caller.js';
 import { clock } from '../../clock.js';
-import { until } from '../../deadline.js';
-import { Log } from '../../log.js';
 import type { Operation } from '../../operations/operation.js';
 import { fingerprintOfPem, MemberIdentity, ServerCertificate } from '../../member/certificate.js';
-import { ServerConfigService } from '../../server/server-config.service.js';
 import { StoreOf } from '../../store.port.js';
 import { contentOf } from './applicant-content.js';
 import type { Application } from '../../member/joining-messages.js';
 import { Introducers } from './introducers.js';
 import { logAddressFor } from '../log/member-log.js';
-import { lacksVoters } from '../log/voter-choice.js';
 import { ownPartsOf } from './own-parts.js';
 import { ownVersion } from '../members/own-version.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { JoinExamination } from './join-examination.js';
 import { JoinEntry } from './join-entry.js';
-
-/** The leader needs about a second for two promotions. It cannot promote a member that is offline. */
-const PROMOTION_MS = 5_000;
-const LOOK_MS = 10;
+import { JoinPromotions } from './join-promotions.js';
 
 /**
  * Makes this server a member of an existing cluster. It keeps its instances, volumes, images and pools (see `OwnContent`), and discards the
@@ -40,8 +33,7 @@ export class ClusterJoin {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(JoinExamination) private readonly examination: JoinExamination,
     @Inject(JoinEntry) private readonly entry: JoinEntry,
-    @Inject(ServerConfigService) private readonly serverConfig: ServerConfigService,
-    @Log private readonly log: Log,
+    @Inject(JoinPromotions) private readonly promotions: JoinPromotions,
   ) {}
 
   /**
@@ -82,13 +74,6 @@ export class ClusterJoin {
     } finally {
       introducers.close();
     }
-    await this.waitForVoters();
-  }
-
-  /** Users expect a cluster of three to survive the loss of any member as soon as the third has joined. */
-  private async waitForVoters(): Promise<void> {
-    const votersMax = Number(this.serverConfig.values().text('cluster.max_voters'));
-    if (!(await until(() => !lacksVoters(this.store.log.status(), votersMax), PROMOTION_MS, LOOK_MS)))
-      this.log.warn('joined a cluster that has too few voters: run "incus cluster list" to find the offline members');
+    await this.promotions.wait();
   }
 }
