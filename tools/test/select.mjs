@@ -13,6 +13,9 @@ import { COMMON_SOURCES, SUITES, TIERS } from './suites.mjs';
  * @property {string[] | undefined} [changed] Changed files.
  */
 
+/** It reads all sources, as the linter does. */
+const SOURCE_RULES = 'tools/source-rules.test.ts';
+
 /** @type {(task: Task) => string} */
 export const nameOf = ({ suite, file }) => (file === undefined ? suite.name : suite.isVariant ? `${file} (${suite.name})` : file);
 /** @type {(suite: Suite, name: string) => boolean} */
@@ -45,6 +48,7 @@ export function selectTasks(tasks, { tier, only, match = '', changed }) {
   /** @param {Task} task */
   function isAffected({ suite, file }) {
     if (changed === undefined) return true;
+    if (tier === 'check' && file === SOURCE_RULES) return true;
     // `x.test.ts` tests `x.ts`.
     if (tier === 'check') return file === undefined || changed.some((path) => path.replace(/(\.test)?\.(ts|mjs)$/, '.test.ts') === file);
     if (suite.sources === undefined) return changed.length > 0;
