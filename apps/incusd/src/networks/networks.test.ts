@@ -1,7 +1,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Network } from '@incus/api/networks/network.js';
+import { SwitchBridge } from '@incus/drivers/ovsdb/switch-bridge.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
 import type { Caller } from '../access/caller.js';
 import { NetworkAllocationsService } from './leases/network-allocations.service.js';
@@ -12,7 +13,10 @@ let slice: NetworksSlice;
 beforeEach(async () => {
   slice = await NetworksSlice.start();
 });
-afterEach(() => slice.dispose());
+afterEach(() => {
+  jest.restoreAllMocks();
+  return slice.dispose();
+});
 
 const PLAIN = { 'ipv4.address': '10.1.2.1/24', 'ipv6.address': 'none' };
 const create = (name: string, config: Readonly<Record<string, string>> = PLAIN): Promise<never> =>
@@ -369,6 +373,8 @@ describe('reading', () => {
 
 describe('what NICs get from a network', () => {
   test('the bridge and its MTU, by network name or as parent, or an unmanaged interface', async () => {
+    // Without root the tests see the interfaces of the host, which may run Open vSwitch.
+    jest.spyOn(SwitchBridge.prototype, 'owner').mockResolvedValue(undefined);
     await create('br0', { ...PLAIN, 'bridge.mtu': '1400' });
     const expected = { parent: 'br0', mtu: 1400, network: 'br0', hairpin: false };
     expect(await slice.nics.attachment('default', { type: 'nic', network: 'br0' })).toEqual(expected);
