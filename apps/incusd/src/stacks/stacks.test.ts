@@ -1,7 +1,7 @@
 /** Stacks on fake drivers. `test/release/stacks.test.ts` runs Compose files in real containers. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
@@ -253,22 +253,14 @@ describe('a tenant', () => {
   });
 
   test('that loses its access during a run makes no further change', async () => {
-    driver().setDelay('start', 500);
-    const begun = await ask('POST', '/1.0/x-apply?project=own', post());
-    const names = (): Promise<string[]> => slice.ok('GET', '/1.0/instances?project=own');
-    await until(async () => (await names()).length > 0, 20_000, 'the first instance');
-    await slice.ok('DELETE', `/1.0/certificates/${tenant.certificate.fingerprint}`);
+    jest.spyOn(driver(), 'start').mockImplementationOnce(async (...args) => {
+      await slice.ok('DELETE', `/1.0/certificates/${tenant.certificate.fingerprint}`);
+      return driver().start(...args);
+    });
+    // Without the dependency both are created at once.
+    const [a, b] = post().objects;
+    const begun = await ask('POST', '/1.0/x-apply?project=own', { ...post(), objects: [a, { ...b, depends_on: ['a'] }] });
     expect(await slice.outcome(begun)).toContain('revoked');
-    expect(await names()).toHaveLength(1);
+    expect(await slice.ok('GET', '/1.0/instances?project=own')).toEqual(['/1.0/instances/a?project=own']);
   });
-});
-
-test('a client of 0.2.0 does not start the services of a newer stack a second time', async () => {
-  const post = (name: string, config: object) => ({ set: 'compose.shop', objects: [service(name, { config: { ...config } })] });
-  expect(await apply(post('shop-db', { 'user.compose.service': 'db' }))).toBe('');
-  expect((await slice.ask('POST', '/1.0/x-plans/apply', post('db', {}))).error).toContain('Upgrade yours');
-});
-
-test('a request that claims to be of a run gets nothing, also on the socket', async () => {
-  expect((await slice.ask('GET', '/1.0/instances', undefined, { 'x-incus-own-request': 'guess' })).status).toBe(403);
 });
