@@ -264,3 +264,13 @@ describe('a tenant', () => {
     expect(await slice.ok('GET', '/1.0/instances?project=own')).toEqual(['/1.0/instances/a?project=own']);
   });
 });
+
+test('a client of 0.2.0 does not start the services of a newer stack a second time', async () => {
+  const post = (name: string, config: object) => ({ set: 'compose.shop', objects: [service(name, { config: { ...config } })] });
+  expect(await apply(post('shop-db', { 'user.compose.service': 'db' }))).toBe('');
+  expect((await slice.ask('POST', '/1.0/x-plans/apply', post('db', {}))).error).toContain('Upgrade yours');
+});
+
+test('a request that claims to be of a run gets nothing, also on the socket', async () => {
+  expect((await slice.ask('GET', '/1.0/instances', undefined, { 'x-incus-own-request': 'guess' })).status).toBe(403);
+});
