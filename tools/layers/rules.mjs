@@ -68,13 +68,11 @@ function orderRules([directory, order]) {
   const exempt = directory.startsWith('apps/incusd/src/') ? '[.](test|controller|module)[.]ts$' : '[.]test[.]ts$';
   return [
     ...names.slice(0, -1).map((name, index) => ({
-      severity: 'error',
       name: `${directory}/${name} imports only directories below it`,
       from: { path: paths[index], pathNot: exempt },
       to: { path: paths.slice(index + 1) },
     })),
     {
-      severity: 'error',
       name: `each directory in ${directory} has a place`,
       from: { path: `^${directory}/[^/]+/`, pathNot: paths },
       to: {},
@@ -92,75 +90,54 @@ const npmOnlyIn = {
   yaml: '[.]test[.]ts$',
 };
 const inTree = '^(apps|libs|proto|test|tools)/';
-export default {
-  forbidden: [
-    ...Object.entries(may).map(([from, to]) => ({
-      severity: 'error',
-      name: `layer ${from}`,
-      from: { path: `^${from}/`, pathNot: '[.]test[.]ts$' },
-      to: { path: inTree, pathNot: [from, ...to].map((p) => `^${p}/`) },
-    })),
-    ...Object.entries(npmOnlyIn).map(([name, where]) => ({
-      severity: 'error',
-      name: `${name} stays in ${where}`,
-      from: { path: inTree, pathNot: [where, '^test/', '^tools/'] },
-      to: { path: `node_modules/${name}(/|$)` },
-    })),
-    {
-      severity: 'error',
-      name: 'base, api and the console import nothing from Node',
-      from: { path: '^(libs/(base|api|scheduler|cluster/src/raft|client/src/compose)|apps/console)/', pathNot: '[.]test[.]ts$' },
-      to: { dependencyTypes: ['core'] },
-    },
-    {
-      severity: 'error',
-      name: 'only the host directory starts processes',
-      from: { path: inTree, pathNot: ['^libs/drivers/src/host/', '^apps/incus/', '^test/', '^tools/', '[.]test[.]ts$'] },
-      to: { path: '^(node:)?child_process$' },
-    },
-    ...Object.entries(orders).flatMap(orderRules),
-    {
-      severity: 'error',
-      name: 'features do not import what puts the daemon together',
-      from: { path: '^apps/incusd/src/[^/]+/', pathNot: '[.]test[.]ts$' },
-      to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers|change-participants)[.]ts$' },
-    },
-    {
-      severity: 'error',
-      name: 'controllers are known to their module only, and to those that extend them',
-      from: { path: '^apps/incusd/', pathNot: '[.](module|controller|test)[.]ts$' },
-      to: { path: '[.]controller[.]ts$' },
-    },
-    {
-      severity: 'error',
-      name: 'services do not know the edge',
-      from: { path: '[.](service|operation|reconciler)[.]ts$' },
-      to: { path: '[.](controller|rpc|module)[.]ts$' },
-    },
-    {
-      severity: 'error',
-      name: 'what runs as a program of its own does not need jest, which is there only for tests',
-      from: { path: '^test/(harness|bench|simulation)/', pathNot: '([.]test|/holds)[.]ts$' },
-      to: { path: 'node_modules/@?jest', reachable: true },
-    },
-    { severity: 'error', name: 'no cycles', from: {}, to: { circular: true } },
-    // The examples use the library as others do: packed and installed, as their test does it.
-    {
-      severity: 'error',
-      name: 'no unresolved imports',
-      from: { pathNot: '^libs/client/examples/' },
-      // That package has a `source` condition, as ours do, but does not ship the files that it names.
-      to: { couldNotResolve: true, pathNot: '^react-aria-components$' },
-    },
-  ],
-  options: {
-    tsPreCompilationDeps: 'specify',
-    doNotFollow: { path: 'node_modules' },
-    exclude: { path: '(^|/)(dist|[.]build)/' },
-    enhancedResolveOptions: {
-      exportsFields: ['exports'],
-      conditionNames: ['source', 'import', 'types', 'default'],
-      extensions: ['.ts', '.tsx', '.js', '.mjs', '.json'],
-    },
+/** @type {import('./violations.mjs').Rule[]} */
+export const RULES = [
+  ...Object.entries(may).map(([from, to]) => ({
+    name: `layer ${from}`,
+    from: { path: `^${from}/`, pathNot: '[.]test[.]ts$' },
+    to: { path: inTree, pathNot: [from, ...to].map((p) => `^${p}/`) },
+  })),
+  ...Object.entries(npmOnlyIn).map(([name, where]) => ({
+    name: `${name} stays in ${where}`,
+    from: { path: inTree, pathNot: [where, '^test/', '^tools/'] },
+    to: { path: `^npm:${name}(/|$)` },
+  })),
+  {
+    name: 'base, api and the console import nothing from Node',
+    from: { path: '^(libs/(base|api|scheduler|cluster/src/raft|client/src/compose)|apps/console)/', pathNot: '[.]test[.]ts$' },
+    to: { path: '^node:' },
   },
-};
+  {
+    name: 'only the host directory starts processes',
+    from: { path: inTree, pathNot: ['^libs/drivers/src/host/', '^apps/incus/', '^test/', '^tools/', '[.]test[.]ts$'] },
+    to: { path: '^node:child_process$' },
+  },
+  ...Object.entries(orders).flatMap(orderRules),
+  {
+    name: 'features do not import what puts the daemon together',
+    from: { path: '^apps/incusd/src/[^/]+/', pathNot: '[.]test[.]ts$' },
+    to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers|change-participants)[.]ts$' },
+  },
+  {
+    name: 'controllers are known to their module only, and to those that extend them',
+    from: { path: '^apps/incusd/', pathNot: '[.](module|controller|test)[.]ts$' },
+    to: { path: '[.]controller[.]ts$' },
+  },
+  {
+    name: 'services do not know the edge',
+    from: { path: '[.](service|operation|reconciler)[.]ts$' },
+    to: { path: '[.](controller|rpc|module)[.]ts$' },
+  },
+  {
+    name: 'what runs as a program of its own does not need jest, which is there only for tests',
+    from: { path: '^test/(harness|bench|simulation)/', pathNot: '([.]test|/holds)[.]ts$' },
+    to: { path: '^npm:@?jest' },
+    isTransitive: true,
+  },
+  // The examples use the library as others do: packed and installed, as their test does it.
+  {
+    name: 'no unresolved imports',
+    from: { pathNot: '^libs/client/examples/' },
+    to: { path: '^unresolved:' },
+  },
+];
