@@ -7,7 +7,7 @@ import { beforeJoin, JOIN_TABLE, type JoinRecord, readJoinRecord, writeJoinRecor
 import { JournalTable } from './journal-table.js';
 
 /** Every new step needs `awaitsSchema`: the previous release does not open a database with a step that it does not know. */
-const migrations: readonly Migration[] = [
+export const localMigrations: readonly Migration[] = [
   {
     version: 1,
     sql: `
@@ -160,7 +160,7 @@ export class LocalStore {
   static open(path: string, nowMs: number, later: readonly Migration[] = []): LocalStore {
     const connection = Connection.open(path, { readonly: false });
     const isNew = connection.get("SELECT 1 FROM sqlite_schema WHERE name = 'patches'") === undefined;
-    const local = new LocalStore(connection, [...migrations, ...later]);
+    const local = new LocalStore(connection, [...localMigrations, ...later]);
     migrate(connection, local.steps, nowMs);
     if (isNew) for (const name of PATCHES) local.patchApplied(name, nowMs);
     return local;
