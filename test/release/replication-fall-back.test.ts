@@ -41,6 +41,7 @@ test('instances fall back to the server that they failed over from, when the oth
   expect([countOf('containers', 'web', 'rootfs/root/count'), countOf('custom', 'default_web-data', 'count')]).toEqual(left);
   expect(countOf('containers', 'renamed', 'rootfs/root/count')).toBe(leftOfDb);
   expect(pair.ok('snapshot', 'list', 'web', '--format', 'csv', '--columns', 'n')).toBe('first');
+  pair.ok('cluster', 'restore', 'm1', '--force');
   pair.ok('snapshot', 'restore', 'web', 'first');
   pair.ok('start', 'web', 'renamed');
 }, 600_000);

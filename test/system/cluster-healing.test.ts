@@ -129,6 +129,15 @@ test('instances return when their member is restored, without being copied', asy
   expect([...doubles]).toEqual([]);
 }, 180_000);
 
+test('the restore of a healed member succeeds once, although no instance is left to bring back', async () => {
+  const restore = (): Promise<void> => ask(group.of(0), 'POST', '/1.0/cluster/members/m4/state', { action: 'restore' });
+  await ask(group.of(0), 'PUT', '/1.0/instances/c4/state', { action: 'stop', force: true });
+  await ask(group.of(0), 'DELETE', '/1.0/instances/c4');
+  await restore();
+  expect(await statusOf('m4')).toBe('Online');
+  await expect(restore()).rejects.toThrow('Cluster member is already restored');
+}, 180_000);
+
 test('a start on a member that has just come back waits for its lease', async () => {
   const lease = join(group.of(2).dir, 'run/lease');
   await ask(group.of(0), 'PUT', '/1.0/instances/c3/state', { action: 'stop', force: true });

@@ -16,6 +16,7 @@ import {
   findEvacuation,
   recordEvacuation,
 } from '@incus/db/repositories/cluster/nodes-evacuations.repository.js';
+import { clearReturn, mayHaveBeenHealed } from '@incus/db/repositories/cluster/nodes-returns.repository.js';
 import { findNodeById, type NodeRecord, type NodeState, setNodeState } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
@@ -83,6 +84,7 @@ export class Evacuator {
       // Otherwise the next daemon of this member would start them.
       for (const { id } of skipped.filter(({ ranBefore, isRunning }) => ranBefore && !isRunning))
         if (findInstanceById(tx, id)?.nodeId === node.id) patchInstanceConfig(tx, id, { 'volatile.last_state.power': 'STOPPED' });
+      clearReturn(tx, node.id);
       tx.emit(memberEvent(caller, 'cluster-member-restored', node.name));
     });
     const notices = [...ruleNotices(plans), ...this.store.readNow((view) => strandedNotices(view, node.name))];
@@ -132,7 +134,7 @@ export class Evacuator {
         const node = findNodeById(tx, id);
         const before = findEvacuation(tx, id);
         // A member in use has instances elsewhere after a failed evacuation, and after it joined again.
-        const isAwaited = kind === 'restore' && instancesAwayFrom(tx, id).length > 0;
+        const isAwaited = kind === 'restore' && (instancesAwayFrom(tx, id).length > 0 || mayHaveBeenHealed(tx, id));
         if (node?.state === done && before === undefined && !isAwaited)
           throw new Fault('internal', `Cluster member is already ${kind === 'evacuate' ? 'evacuated' : 'restored'}`);
         setNodeState(tx, id, state);

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type FenceRecord, liftFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { recordReturn } from '@incus/db/repositories/cluster/nodes-returns.repository.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
@@ -23,7 +24,10 @@ export class FenceRecovery {
 
   /** After the fence is lifted no other member takes instances, so those still on this member stay here. */
   async lift(fence: FenceRecord): Promise<void> {
-    await this.store.transaction(async (tx) => liftFence(tx, fence.nodeId, fence.token));
+    await this.store.transaction(async (tx) => {
+      liftFence(tx, fence.nodeId, fence.token);
+      recordReturn(tx, fence.nodeId);
+    });
     // Also when the lease has not run out: a machine that was stopped as a whole does not know how long.
     await this.instances.follow();
     this.runtime.leaseEpoch = fence.token;
