@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { pinOf } from '../../tools/downloads/pins.mjs';
 import type { Component } from '../../tools/package/components.mjs';
 import { root } from '../../tools/package/place.mjs';
-import { builtPackages } from '../fixtures/debian-packages.js';
+import { builtPackages } from '../fixtures/debian-packages.mjs';
 import { describeUnless, lacks } from '../fixtures/skip.js';
 
 /** Prints whether V8 accepts the first code cache of the program, and exits. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { hasProgram } from '../../tools/has-program.mjs';
-import { builtPackages } from '../fixtures/debian-packages.js';
+import { builtPackages } from '../fixtures/debian-packages.mjs';
 import { debianImage, networkedBusyboxImage } from '../fixtures/images/images.js';
 import { describeIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
@@ -67,6 +67,8 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     incus('image', 'import', '/root/tiny.tar.xz', '--alias', 'tiny');
     incus('launch', 'tiny', 'old');
     incus('config', 'device', 'override', 'old', 'eth0', 'ipv4.address=10.112.0.77');
+    // With this, systemd knows the names before they are aliases.
+    system.shell(`systemd-run --unit own --remain-after-exit --property 'After=incus.service incus.socket' true`);
     const init = initOf('old');
     const before = mark();
     // The released packages have this host's Node, which may be newer than the pinned one.
@@ -76,6 +78,16 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     incus('restart', '--force', 'old');
     await until(() => addressOf('old') === '10.112.0.77', 20_000, 'the fixed address');
     expect(journal(before)).not.toContain('cannot read');
+  });
+
+  test('the units and the process have the names of stock Incus', () => {
+    const before = system.ok('pgrep', '-x', 'incusd');
+    system.shell('systemctl restart incus; systemctl enable incus');
+    const daemon = system.ok('pgrep', '-x', 'incusd');
+    expect(daemon).not.toBe(before);
+    expect(system.shell('systemctl show --property MainPID --value incus')).toBe(daemon);
+    expect(system.shell('systemctl is-active incus.service incus.socket')).toBe('active\nactive\n');
+    expect(system.shell('systemctl show --property After own')).toContain('incusd.service');
   });
 
   test('first steps: containers work for all their users, and the state is not for those of the host', async () => {
@@ -174,15 +186,19 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     const running = 'guest,RUNNING\nold,RUNNING\nweb,RUNNING\n';
     await until(() => incus('list', '--format', 'csv', '--columns', 'ns') === running, 60_000, 'the instances to run again');
     incus('exec', 'guest', '--', 'test', '-e', '/root/stopped-cleanly');
+    expect(isActive('incus.service')).toBe(true);
   });
 
   test('a removal stops everything; a purge keeps instances, and nothing when there are none', () => {
     const left = (): string => system.shell(`pgrep -af 'lxc monitor|dnsmasq|incus-ts' | grep -v pgrep || true`);
     system.ok('apt-get', 'remove', '-y', '-q', 'incus-ts');
     expect(left()).toBe('');
+    expect(system.shell('systemctl show --property LoadState --value incus')).toBe('not-found\n');
     expect(system.ok('apt-get', 'purge', '-y', '-q', 'incus-ts')).toContain('/var/lib/incus is kept');
     const installed = system.install(ours);
     expect(installed).toContain("Next: 'incus admin init'");
+    // LXC was there before this installation, so its bridge is left alone.
+    expect(system.shell('systemctl cat lxc-net')).not.toContain('incus-ts');
     expect(incus('list', '--format', 'csv', '--columns', 'n')).toBe('guest\nold\nweb\n');
     // One that starts with the daemon is neither stopped nor running yet.
     incus('admin', 'waitready');

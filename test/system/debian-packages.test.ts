@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { hasProgram } from '../../tools/has-program.mjs';
-import { builtPackages } from '../fixtures/debian-packages.js';
+import { builtPackages } from '../fixtures/debian-packages.mjs';
 import { describeIf, testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 

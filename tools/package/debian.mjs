@@ -182,6 +182,7 @@ const PACKAGES = {
       stage.components.push(...bundledComponents('daemon', 'console'), ...resticComponents(RESTIC), staticLibc());
       stage.components.push(component('generic', 'sqlite', sqliteVersion(), 'blessing'));
       for (const unit of ['incusd.service', 'incusd.socket']) stage.add(`deploy/systemd/${unit}`, `lib/systemd/system/${unit}`);
+      stage.add('deploy/systemd/incus-ts-generator', 'lib/systemd/system-generators/incus-ts-generator', 0o755);
       stage.add('deploy/debian/sysusers.conf', 'usr/lib/sysusers.d/incus-ts.conf');
       stage.add('deploy/debian/sysctl.conf', 'usr/lib/sysctl.d/50-incus-ts.conf');
       stage.add('deploy/debian/logrotate', 'etc/logrotate.d/incus-ts');
@@ -191,7 +192,7 @@ const PACKAGES = {
       // Whole: its pages lead to each other.
       stage.addFolder('docs', 'usr/share/doc/incus-ts');
     },
-    scripts: ['postinst', 'prerm', 'postrm'],
+    scripts: ['preinst', 'postinst', 'prerm', 'postrm'],
     conffiles: ['/etc/logrotate.d/incus-ts', '/etc/dnsmasq.d-available/incus-ts'],
   },
   [WITNESS_PACKAGE]: {

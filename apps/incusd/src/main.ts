@@ -1,5 +1,6 @@
 import 'reflect-metadata';
 import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { CLUSTER_NOT_ASKED } from '@incus/api/cluster/majority.js';
@@ -111,6 +112,7 @@ async function runDaemon(given: Flags): Promise<void> {
     process.exit(70);
   });
 
+  await nameProcess(log);
   const listeners = new HandedListeners(settings.handed, serviceManager);
   clock.after(QUEUED_HTTPS_MS, () => listeners.release());
   const early = new EarlyAnswers(settings.handedSocket, () => `Daemon is starting up${lifecycle.reason}`);
@@ -277,6 +279,11 @@ function told(lifecycle: Lifecycle, log: Log): Pick<StoreOptions, 'onWaiting' | 
     },
     onBackground: (error) => log.error({ err: error }, 'could not record the version of this member'),
   };
+}
+
+/** For `pgrep -x incusd`. `process.title` would also overwrite the command line, from which `lxd-to-incus` starts a daemon again. */
+async function nameProcess(log: Log): Promise<void> {
+  await writeFile('/proc/self/comm', 'incusd').catch((error: unknown) => log.warn({ err: error }, 'could not set the process name'));
 }
 
 /** Without it programs are started by forking the daemon, which stands still meanwhile: slower, nothing else. */

@@ -9,7 +9,7 @@ import { adoptPlan, type ClusterPlan, packDatabase, planMembers, portAdvice, unp
 import { ClusterRound, type MemberReport } from './cluster/cluster-round.js';
 import { contentOf, placesOf } from '@incus/db/takeover/content.js';
 import { adjustPaths } from '@incus/db/takeover/conversion/convert-database.js';
-import { clientOf, type DaemonPlace, OWN_UNITS, runningDaemon, startDaemon, stopDaemon } from './host/daemon-place.js';
+import { clientOf, type DaemonPlace, OWN_UNITS, runningDaemon, startDaemon, stopDaemon, stopStockUnits } from './host/daemon-place.js';
 import { renameTarget, unmountInside } from './files/file-systems.js';
 import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
 import { TakeoverJournal } from './files/journal.js';
@@ -176,6 +176,7 @@ export class SwitchOver {
     const stoppedAt = Date.now();
     if (source.daemon !== undefined) await stopDaemon(source.daemon);
     if (source.daemon !== undefined && source.daemon.snap !== '') await unmountPoolsOfSnap(source.daemon.snap, source.dir);
+    if (source.kind === 'incus' && this.site.ownPlace().units.length > 0) await stopStockUnits();
     // A client may have restarted the source by socket activation.
     refuseOrphans(source.label, source.dir);
     const { ownDaemon, ran } = journal.current;

@@ -103,9 +103,20 @@ function openFiles(pid: number): string[] {
   return unlessGone(() => readdirSync(`/proc/${pid}/fd`)).flatMap((file) => unlessGone(() => [readlinkSync(`/proc/${pid}/fd/${file}`)]));
 }
 
-/** Our package replaces that of a stock Incus, which removes its units. */
-export const areInstalled = async (units: readonly string[]): Promise<boolean> =>
-  units.length > 0 && (await run(['systemctl', 'cat', ...units])).exitCode === 0;
+/** Our package replaces that of a stock Incus, which removes its units. After the takeover their names are aliases of ours. */
+export async function areInstalled(units: readonly string[]): Promise<boolean> {
+  if (units.length === 0 || (await run(['systemctl', 'cat', ...units])).exitCode !== 0) return false;
+  const ids = await runOk(['systemctl', 'show', '--property=Id', '--value', ...units]);
+  return units.every((unit) => ids.split('\n').includes(unit));
+}
+
+/** Units can outlive their package. systemd would give their state to our units, when their names become aliases of those. */
+export async function stopStockUnits(): Promise<void> {
+  for (const unit of STOCK_UNITS) {
+    const state = (await run(['systemctl', 'is-active', unit])).stdout.trim();
+    if (state !== 'inactive') await runOk(['systemctl', state === 'failed' ? 'reset-failed' : 'stop', unit], { timeoutMs: STOP_MS });
+  }
+}
 
 /** False after its package was removed. */
 export async function canStart({ snap, argv: [program = ''], units }: DaemonPlace): Promise<boolean> {
@@ -176,6 +187,8 @@ async function startAsUnit({ units, env }: DaemonPlace, argv: readonly string[])
   const name = units.find((unit) => unit.endsWith('.service')) ?? '';
   const properties = ['KillMode=process', 'Delegate=yes', 'TasksMax=infinity', 'LimitNOFILE=1048576'].map((line) => `--property=${line}`);
   const variables = Object.entries(env).flatMap(([key, value]) => (SYSTEMD_OWN.test(key) ? [] : [`--setenv=${key}=${value}`]));
+  // Our generator gives up the name, now that the state is the stock daemon's again.
+  await runOk(['systemctl', 'daemon-reload'], { timeoutMs: START_MS });
   await runOk(['systemd-run', '--quiet', '--collect', `--unit=${name}`, ...properties, ...variables, ...argv], { timeoutMs: START_MS });
 }
 
@@ -224,3 +237,4 @@ export const ownPlace = (dir: string, program: string): DaemonPlace => ({
 });
 
 export const OWN_UNITS = ['incusd.socket', 'incusd.service'];
+export const STOCK_UNITS = ['incus.socket', 'incus.service'];

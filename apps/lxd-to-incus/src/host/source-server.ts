@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { clientOf, type DaemonPlace, runningDaemon } from './daemon-place.js';
+import { clientOf, type DaemonPlace, runningDaemon, STOCK_UNITS } from './daemon-place.js';
 import { hasForeignDatabase } from '@incus/incusd-app/config/foreign-state.js';
 import { refuseOrphans } from './orphans.js';
 import type { SourceFacts } from '@incus/db/takeover/source-facts.js';
@@ -34,7 +34,7 @@ const candidates = (own: string, lxdDir: string | undefined): Candidate[] => [
   ...(lxdDir === undefined || lxdDir === '' ? [] : [{ kind: 'lxd', dir: resolve(lxdDir), units: LXD_UNITS } as const]),
   { kind: 'lxd', dir: '/var/snap/lxd/common/lxd', units: ['snap.lxd.daemon.unix.socket', 'snap.lxd.daemon.service'], snap: 'lxd' },
   { kind: 'lxd', dir: '/var/lib/lxd', units: LXD_UNITS },
-  { kind: 'incus', dir: own, units: ['incus.socket', 'incus.service'] },
+  { kind: 'incus', dir: own, units: STOCK_UNITS },
 ];
 
 /**
