@@ -11,6 +11,7 @@ export const DIRECTORIES = {
   conformance: ['test/conformance'],
   system: ['test/system'],
   installed: ['test/installed'],
+  'real-host': ['test/real-host'],
   release: ['test/release'],
 };
 

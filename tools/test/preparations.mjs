@@ -35,6 +35,8 @@ export const PREPARATIONS = [
   { name: 'Debian VM image', needs: ['container image', 'other QEMUs', 'build'] },
   { name: 'Docker image', needs: ['container image'] },
   { name: 'emulated hosts', needs: ['container image'] },
+  { name: 'real host', needs: ['test packages'], installs: ['mmdebstrap', 'e2fsprogs'] },
+  { name: 'packages of 0.3.0', needs: ['released daemon', 'packaged Node'] },
   { name: 'Ansible', needs: ['test packages'] },
   { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3'] },
 ];

@@ -119,6 +119,12 @@ const STEPS = {
   'emulated hosts'() {
     make('test/storage/machine-image.mjs', '--all');
   },
+  'real host'() {
+    if (process.arch === 'x64') make('test/real-host/disk.mjs');
+  },
+  'packages of 0.3.0'() {
+    make('test/real-host/released.mjs');
+  },
   Ansible() {
     make('test/fixtures/ansible.mjs');
   },

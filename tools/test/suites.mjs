@@ -171,6 +171,12 @@ export const SUITES = [
     path: () => newerQemu(cache, suite),
   })),
 
+  {
+    ...slow('real-host', ['test/real-host/'], [...PACKAGES, ...INSTANCES, ...NETWORKS, ...daemon('apply/ stacks/ health/')]),
+    needs: [...BUILT, 'types', 'real host', 'packaged Node', 'packages of 0.3.0'],
+    cores: 'one',
+  },
+
   operator('fake', '--steps 1000'),
   operator('real', '--real --steps 300'),
 
