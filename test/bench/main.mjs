@@ -4,13 +4,13 @@
  */
 import { spawnSync } from 'node:child_process';
 import { confirmInstallation } from '../../tools/test/consent.mjs';
-import { OWN_NETWORK, root } from '../../tools/test/place.mjs';
+import { root } from '../../tools/test/place.mjs';
 import { runPreparation } from '../../tools/test/processes.mjs';
 import { preparationsNamed } from '../../tools/test/select.mjs';
 import { BENCHMARKS } from './benchmarks.mjs';
 
 const DAEMON_NEEDS = ['stock daemon 7.0', 'container image'];
-const OTHER_NEEDS = ['restic', 'VM image', 'emulated hosts', 'benchmark packages'];
+const OTHER_NEEDS = ['restic', 'VM image', 'emulated hosts', 'real host', 'benchmark packages'];
 
 const args = process.argv.slice(2);
 const options = args.filter((arg) => arg !== '--all' && arg !== '--yes');
@@ -43,7 +43,7 @@ function runAll() {
 }
 
 function runDaemon() {
-  return run([...OWN_NETWORK, process.execPath, 'test/bench/run.mjs', ...options]);
+  return run([process.execPath, 'test/bench/packaged-node.mjs', '--own-network', 'test/bench/run.mjs', ...options]);
 }
 
 /** @param {string[]} command */

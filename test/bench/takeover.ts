@@ -5,12 +5,13 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
-import { cpus, loadavg } from 'node:os';
+import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { SOURCE_KINDS, SourceServer } from '../fixtures/source-server.js';
 import { ROOT } from '../harness/root.js';
+import { conditions } from './results.js';
 
 const { values: flags } = parseArgs({
   options: { containers: { type: 'string', default: '100' }, from: { type: 'string', default: 'LXD' }, back: { type: 'boolean' } },
@@ -70,7 +71,7 @@ function report(title: string, told: readonly string[], dir: string): void {
   const [ups, downs] = ['up', 'down'].map((file) => names.map((name) => timeOf(name, file))) as [number[], number[]];
   const away = ups.map((up, index) => up - (downs[index] ?? 0)).toSorted((a, b) => a - b);
   const lasted = (times: readonly number[]): string => seconds(Math.max(...times) - Math.min(...times));
-  console.log(`${title}: ${count} containers of ${flags.from}, ${cpus().length} processors, load ${loadavg()[0]?.toFixed(1)}
+  console.log(`${title}: ${count} containers of ${flags.from}. ${conditions()}
   each was down for ${seconds(away[Math.floor(count / 2)] ?? 0)} (median), at most ${seconds(away.at(-1) ?? 0)}
   they stopped within ${lasted(downs)}, and started within ${lasted(ups)}; between were ${seconds(Math.min(...ups) - Math.max(...downs))}
   time and processor time at each line of lxd-to-incus:`);

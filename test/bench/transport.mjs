@@ -1,6 +1,6 @@
 /**
  * The streams between members, alone: two processes on this machine, mutual TLS, no disk and no Raft.
- * `node test/bench/transport.mjs [seconds per section]` after a build. With `--worker` the far end is a worker thread.
+ * `node test/bench/packaged-node.mjs test/bench/transport.mjs [seconds per section]` after a build. With `--worker` the far end is a worker thread.
  */
 import { fork } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -7,12 +7,14 @@ import { atOnce } from '@incus/base/at-once.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { Api } from '../harness/daemons/api-call.js';
 import { processorAtRest } from './rest.mjs';
+import { conditions } from './results.js';
 
 const RUNNING = 1_000;
 const LISTED = 10_000;
 const ROWS_AT_ONCE = 500;
 const COLUMNS = 'node_id, architecture, type, creation_date, description, project_id';
 
+console.log(conditions());
 const idle = await TestDaemon.start({ name: 'bench-idle' });
 const busy = await TestDaemon.start({ flags: ['--fake'], name: 'bench-usage' });
 const api = new Api(join(busy.dir, 'unix.socket'));

@@ -6,6 +6,19 @@ import { build } from 'esbuild';
 const root = join(import.meta.dirname, '../..');
 
 /**
+ * Our scripts need no compiler, and find files beside themselves.
+ * @type {import('esbuild').Plugin}
+ */
+const SCRIPTS_IN_PLACE = {
+  name: 'scripts in place',
+  setup(bundler) {
+    bundler.onResolve({ filter: /^\..*\.mjs$/ }, ({ path, resolveDir }) =>
+      resolveDir.includes('/node_modules/') ? undefined : { path: join(resolveDir, path), external: true },
+    );
+  },
+};
+
+/**
  * Bundles a program from its sources, and runs it with the arguments of this process.
  * @param {string} entry
  */
@@ -24,6 +37,7 @@ export async function runBundled(entry) {
       target: 'node20',
       conditions: ['source'],
       external: ['esbuild', 'ws', 'better-sqlite3', 'typeorm', '@grpc/grpc-js', 'oidc-provider', 'playwright-core'],
+      plugins: [SCRIPTS_IN_PLACE],
       logLevel: 'error',
     });
     const child = spawn(process.execPath, [outfile, ...process.argv.slice(2)], { stdio: 'inherit', cwd: root });

@@ -23,7 +23,8 @@ const SECTIONS = new Map([
  */
 export async function compareSpeed(pools, modules) {
   stockIncus(cache);
-  const conditions = await conditionsWhenQuiet();
+  // That host has no apparmor_parser.
+  const conditions = await conditionsWhenQuiet({ hasApparmor: false });
   /** @type {Map<string, { ours: number[], stock: number[] }>} */
   const times = new Map();
   /** @param {Timing} timing */

@@ -19,6 +19,9 @@ ${BENCHMARKS.map(({ script, measures }) => `| \`npm run ${script}\` | ${measures
 Both sides run on one server and take turns. Figures are medians unless they say otherwise. Each benchmark waits for a quiet host and
 records its conditions. The speed of a virtual server varies, so compare figures only within a section.
 
+Benchmarks run on the Node that the packages ship, and say whether AppArmor was on. **The sections that name Node 20 are older than that rule, and were measured
+without AppArmor.** The packages' Node 24 starts more slowly and takes more memory.
+
 ${BENCHMARKS.flatMap(({ name }) => [`${name}.md`, `${name}-notes.md`])
   .map((name) => join(results, name))
   .filter((path) => existsSync(path))
