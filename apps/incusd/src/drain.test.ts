@@ -82,6 +82,20 @@ test('a download that begins while reads are held is served, and keeps the traff
   await until(() => traffic.isAtRest, 5_000, 'the traffic to rest');
 });
 
+test('when a session outlasts the patience, the listeners still stay open for a command that has just begun', async () => {
+  const session = await open('/1.0/instances/web/sftp');
+  await until(() => traffic.longestWorkMs > 2_100, 5_000, 'the session to be old enough to be given up');
+  running.add('exec');
+  traffic.noteOperation('exec');
+  const drained = begin(1);
+  await until(() => steps.includes('restarting'), 5_000, 'the patience to run out');
+  expect(steps).not.toContain('cut');
+  running.clear();
+  expect(await drained).toBe('interrupted');
+  expect(traffic.isAtRest).toBe(true);
+  session.destroy();
+});
+
 test.each([
   ['the patience runs out', 'interrupted', 50, undefined],
   ['the stop is requested again', 'interrupted', undefined, false],

@@ -8,6 +8,9 @@ const LOOK_MS = 5;
 const SHORT_WORK_MS = 500;
 /** Clients and members are held up for this long in one attempt, and then served for as long before the next one. */
 const ATTEMPT_MS = 1_000;
+/** When the patience has run out, so many more attempts are made for the sake of work that is younger than `GIVEN_UP_MS`. */
+const LAST_ATTEMPTS = 3;
+const GIVEN_UP_MS = 2_000;
 /** For the requests that were here when the listeners stopped accepting. */
 const LAST_ANSWERS_MS = 2_000;
 
@@ -39,6 +42,8 @@ export async function drain(daemon: Drained): Promise<'at-rest' | 'interrupted' 
     isAtRest = await attempt(daemon);
     if (!isAtRest) await until(isOver, ATTEMPT_MS, LOOK_MS);
   } while (!isAtRest && !isOver());
+  const isInterrupted = !isAtRest;
+  if (isInterrupted && daemon.patienceMs > 0) isAtRest = await attemptBesideLongWork(daemon);
   if (lifecycle.phase !== 'draining') {
     traffic.resume();
     return 'abandoned';
@@ -50,7 +55,16 @@ export async function drain(daemon: Drained): Promise<'at-rest' | 'interrupted' 
   daemon.stopAccepting();
   traffic.cut();
   const isAnswered = await until(() => traffic.isAnswered, LAST_ANSWERS_MS, LOOK_MS);
-  return isAtRest && isAnswered ? 'at-rest' : 'interrupted';
+  return !isInterrupted && isAnswered ? 'at-rest' : 'interrupted';
+}
+
+/** Long work, such as the transfer of a replica, is about to be ended. The short commands of other clients need not fail with it. */
+async function attemptBesideLongWork(daemon: Drained): Promise<boolean> {
+  for (let count = 0; count < LAST_ATTEMPTS && daemon.lifecycle.isPatient; count++) {
+    daemon.traffic.disregardOlderThan(GIVEN_UP_MS);
+    if (await attempt(daemon)) return true;
+  }
+  return false;
 }
 
 /** @returns True in the same turn of the event loop in which the traffic was seen at rest. */

@@ -89,6 +89,13 @@ export class Traffic {
     this.requests.delete(response);
   }
 
+  /** A stop no longer waits for the requests, sessions and operations that have this age now. */
+  disregardOlderThan(ageMs: number): void {
+    const limitMs = performance.now() - ageMs;
+    const kinds: Since<unknown>[] = [this.requests, this.sessions, this.operations];
+    for (const noted of kinds) for (const [key, atMs] of noted) if (atMs < limitMs) noted.delete(key);
+  }
+
   /** Every answer from now on closes its connection, so that no client sends a request into one that is being closed. */
   endKeepAlive(): void {
     this.keepsAlive = false;
