@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { UsageHistory } from '@incus/api/host/usage.js';
@@ -190,6 +190,53 @@ describe.each(versionsWith('formats'))('the stored formats of version %s', (vers
     await daemon.stop();
     changeJson(join(daemon.dir, 'database/formats.json'), { 'usage-history': 2 });
     expect(await TestDaemon.attempt(daemon.dir)).toMatchObject({ status: 1, stderr: expect.stringContaining(newer('usage-history')) });
+  });
+});
+
+describe.each(versionsWith('stack'))('the stack of version %s', (version) => {
+  let daemon: TestDaemon;
+  let facts: Facts;
+  beforeEach(async () => {
+    facts = unpack(version, 'stack');
+    cpSync('/bin/busybox', join(PLACE, 'programs/busybox'), { dereference: true });
+    daemon = TestDaemon.at(join(PLACE, 'server'));
+    await daemon.launch();
+  });
+  afterEach(() => daemon.dispose());
+
+  const inService = (service: string, line: string): string => `exec shop-${service} -- /bin/busybox ${line}`;
+
+  /** Each service serves its volume, and the other one reads it by name over the mesh network. */
+  async function expectServed(note: string, edition: number): Promise<void> {
+    for (const [client, server] of Object.entries({ web: 'db', db: 'web' })) {
+      const download = inService(client, `wget -qO- http://${server}/note`);
+      await until(() => errorOf(daemon, download) === '', 20_000, `${client} to reach ${server}`);
+      expect(ok(daemon, download)).toBe(`${server} ${note}\n`);
+    }
+    expect(ok(daemon, inService('db', 'cat /version'))).toBe(`image ${edition}\n`);
+    expect(ok(daemon, inService('db', 'env'))).toContain(`EDITION=${edition}\n`);
+  }
+
+  test('runs on its mesh network, and a rollback brings back the former image, settings and data', async () => {
+    expectFacts(daemon, facts);
+    ok(daemon, 'stack start shop');
+    await expectServed('at the end', 2);
+    ok(daemon, 'stack rollback shop --yes');
+    await expectServed('before the update', 1);
+  });
+
+  test('matches its Compose file, and comes back from its backup set after it was deleted with its volumes', async () => {
+    const ids = (): string => ok(daemon, 'list -f csv -c n,p');
+    ok(daemon, 'stack start shop');
+    const before = ids();
+    ok(daemon, `apply -f ${PLACE}/shop`);
+    expect(ids()).toBe(before);
+
+    ok(daemon, 'stack down shop --volumes --yes');
+    expect(ok(daemon, 'storage volume list default -f csv')).not.toContain('shop');
+    ok(daemon, 'backup restore offsite shop-db');
+    ok(daemon, `apply -f ${PLACE}/shop`);
+    await expectServed('in the backup', 2);
   });
 });
 
