@@ -24,8 +24,9 @@ export const PREPARATIONS = [
   { name: 'Debian hosts', needs: ['container image', 'npm packages'] },
   { name: 'packaged Node', needs: ['npm packages', 'restic', 'build'] },
   { name: 'released packages', needs: ['test packages', 'npm packages', 'build'] },
-  { name: 'released daemon', needs: ['test packages', 'npm packages', 'build'] },
+  { name: 'previous release', needs: ['test packages', 'npm packages', 'build'] },
 
+  { name: 'released daemons', needs: ['previous release'] },
   { name: 'Debian 13 host', needs: ['Debian hosts'] },
   { name: 'build hosts', needs: ['Debian 13 host'] },
   { name: 'stock daemon 7.0', needs: ['stock programs'] },
@@ -36,7 +37,7 @@ export const PREPARATIONS = [
   { name: 'Docker image', needs: ['container image'] },
   { name: 'emulated hosts', needs: ['container image'] },
   { name: 'real host', needs: ['test packages'], installs: ['mmdebstrap', 'e2fsprogs'] },
-  { name: 'packages of 0.3.0', needs: ['released daemon', 'packaged Node'] },
+  { name: 'packages of 0.3.0', needs: ['previous release', 'packaged Node'] },
   { name: 'Ansible', needs: ['test packages'] },
   { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3'] },
 ];

@@ -100,7 +100,10 @@ const STEPS = {
   'released packages'() {
     make('test/installed/released.mjs');
   },
-  'released daemon'() {
+  'previous release'() {
+    make('test/fixtures/released-daemon.mjs', '0.3.0');
+  },
+  'released daemons'() {
     make('test/fixtures/released-daemon.mjs');
   },
   'other QEMUs'() {

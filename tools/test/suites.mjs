@@ -124,7 +124,7 @@ export const SUITES = [
     needsRoot: false,
     environment: { INCUS_STOCK_DAEMON_70: '' },
   },
-  onHost('system', ['test/system/'], 'packaged Node', 'released daemon', 'S3 server'),
+  onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server'),
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
   forRelease('acme', 'acme.', daemon('acme/'), drivers('acme/')),
@@ -139,7 +139,8 @@ export const SUITES = [
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
   forRelease('networks', 'bridge-projects. host-repair. network-extensions. ovn-', NETWORKS, daemon('host-state/')),
-  slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('apply/')], 'released daemon'),
+  slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('apply/')], 'released daemons'),
+  slow('release/upgrades', release('upgrade-from-'), [...CLUSTER, ...BACKUPS, ...daemon('replication/')], 'released daemons'),
   slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('apply/ stacks/')], 'stack servers'),
   slow(
     'release/reverse-proxy',
