@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { WebSocket } from 'ws';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { within } from '../deadline.js';
+import { clock } from '../clock.js';
 
 /** A client that was given secrets must show up within this time. */
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -83,11 +83,13 @@ export class SecretSockets<Name extends string> {
 
   private async waitFor(name: Name, signal: AbortSignal, timeoutMs: number): Promise<void> {
     if (this.connected.has(name)) return;
-    const connected = new Promise((resolve, reject) => {
+    let timer: NodeJS.Timeout | undefined;
+    await new Promise((resolve, reject) => {
+      // A stop does not cancel sessions, so their time limit must not keep the process alive.
+      timer = clock.after(timeoutMs, () => reject(new Fault('internal', 'Timed out waiting for websockets to connect')));
       signal.addEventListener('abort', () => reject(new Fault('internal', 'Cancelled')), { once: true });
-      this.waiting.set(name, () => resolve(true));
-    });
-    if ((await within(timeoutMs, connected)) === undefined) throw new Fault('internal', 'Timed out waiting for websockets to connect');
+      this.waiting.set(name, resolve);
+    }).finally(() => clearTimeout(timer));
   }
 }
 

@@ -48,6 +48,7 @@ export class OperationHistory {
   private earlier: Promise<ReadonlyMap<string, HistoryEntry>> | undefined;
   /** By `performance.now`. */
   private restartEndsMs = Number.POSITIVE_INFINITY;
+  private restartTimer: NodeJS.Timeout | undefined;
 
   constructor(
     @Inject(OperationsService) private readonly operations: OperationsService,
@@ -72,11 +73,12 @@ export class OperationHistory {
 
   start(): void {
     this.restartEndsMs = performance.now() + AFTER_RESTART_MS;
-    clock.after(AFTER_RESTART_MS, () => void (this.earlier = Promise.resolve(new Map())));
+    this.restartTimer = clock.after(AFTER_RESTART_MS, () => void (this.earlier = Promise.resolve(new Map())));
   }
 
   /** Operations that end later are still recorded. */
   stop(): Promise<void> {
+    clearTimeout(this.restartTimer);
     return this.files.drain();
   }
 
