@@ -19,11 +19,13 @@ try {
     format: 'esm',
     target: 'node20',
     sourcemap: 'inline',
+    sourcesContent: false,
     conditions: ['source'],
     external: ['better-sqlite3', 'typeorm'],
     logLevel: 'error',
   });
-  const { status } = spawnSync(process.execPath, ['--enable-source-maps', outfile, ...process.argv.slice(2)], { stdio: 'inherit' });
+  const flags = ['--enable-source-maps', '--max-semi-space-size=64'];
+  const { status } = spawnSync(process.execPath, [...flags, outfile, ...process.argv.slice(2)], { stdio: 'inherit' });
   process.exitCode = status ?? 1;
 } finally {
   rmSync(folder, { recursive: true, force: true });

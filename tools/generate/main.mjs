@@ -1,5 +1,4 @@
 /** `npm run gen`: writes every generated file; with `--check`, fails when one is not what it would be. */
-import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -20,8 +19,8 @@ const GENERATORS = [
 let stale = 0;
 for (const { script, outputs } of GENERATORS) {
   const before = outputs.map((path) => readOrEmpty(path));
-  const { status } = spawnSync(process.execPath, [join(root, script)], { cwd: root, stdio: 'inherit' });
-  if (status !== 0) process.exit(1);
+  // In this process, because several of them load the whole daemon.
+  await import(`../../${script}`);
   for (const [index, path] of outputs.entries()) {
     if (readOrEmpty(path) === before[index]) continue;
     if (check) writeFileSync(join(root, path), before[index] ?? '');

@@ -17,6 +17,8 @@ import { failure } from './results.mjs';
 const EXIT_MS = 60_000;
 /** Not SIGABRT, with which Node also ends a test that takes all memory. */
 const CRASHES = ['SIGSEGV', 'SIGBUS', 'SIGILL'];
+/** Tests make much short-lived garbage, and leave no core free for the collector's threads. */
+const CHEAPER_GC = ['--max-semi-space-size=64', '--single-threaded-gc'];
 const JEST_NOISE = /^(Running \w+ projects?|Ran all test suites|Test results written to|Snapshots).*\n/gm;
 
 /** @type {Set<Leftovers>} */
@@ -85,7 +87,7 @@ export async function runJest({ files, env, ownNetwork }) {
   const output = join(directory, 'report.json');
   const projects = Object.keys(DIRECTORIES).filter((project) => files.some((file) => isAmong(file, DIRECTORIES[project])));
   const options = ['--verbose=false', '--runInBand', '--json', `--outputFile=${output}`];
-  const jest = [process.execPath, 'node_modules/jest/bin/jest.js', '--selectProjects', ...projects, ...options];
+  const jest = [process.execPath, ...CHEAPER_GC, 'node_modules/jest/bin/jest.js', '--selectProjects', ...projects, ...options];
   const { problem, leftRunning } = await run([...(ownNetwork ? OWN_NETWORK : []), ...jest, '--runTestsByPath', ...files], {
     env,
     stdout: 'ignore',
