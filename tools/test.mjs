@@ -50,7 +50,7 @@ function openJournal() {
 
 async function runTasks() {
   const journal = openJournal();
-  const run = new TestRun(tasks, options.tier, journal);
+  const run = new TestRun(tasks, options, journal);
   const seedLine = `Seed: ${journal.seed} (again: --seed ${journal.seed})`;
   const resumed =
     run.resumed === 0 ? [] : [`Resumed: ${run.resumed} of ${tasks.length} results are from the last run, with the same sources`];

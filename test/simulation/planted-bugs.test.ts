@@ -1,11 +1,12 @@
 import { expect, test } from '@jest/globals';
+import { sampleOf } from '../fixtures/sample.js';
 import { PLANTED_BUGS } from './planted-bugs.js';
 import { simulate } from './sim-cluster.js';
 
 // A test of the tests: a simulation that finds nothing in a broken Raft would prove nothing about ours.
 const SEEDS_MAX = 400;
 
-test.each(PLANTED_BUGS)(
+test.each(sampleOf('Raft bugs', PLANTED_BUGS))(
   'the simulation notices: $name',
   (bug) => {
     const { fromSeed = 1 } = bug;

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { sampleSize } from '../../tools/test/sampling.mjs';
 import { runSeed } from '../../tools/test/seed.mjs';
 import { simulate } from './sim-cluster.js';
 
@@ -7,7 +8,7 @@ const STEPS = 6000;
 const replay = (seed: number): string => `again: npm run sim -- --seed ${seed} --steps ${STEPS}`;
 
 test('a fixed set of seeds keeps every property under all faults', () => {
-  for (let seed = 1; seed <= 80; seed++) {
+  for (let seed = 1; seed <= sampleSize(80); seed++) {
     const report = simulate({ seed, steps: STEPS });
     expect({ ...report.violation, seed, replay: replay(seed) }).toEqual({ seed, replay: replay(seed) });
     expect(report.gaveUpOnHistory).toBe(false);
@@ -16,7 +17,7 @@ test('a fixed set of seeds keeps every property under all faults', () => {
 
 test('fresh seeds keep them too', () => {
   const from = runSeed();
-  for (let seed = from; seed < from + 30; seed++) {
+  for (let seed = from; seed < from + sampleSize(30); seed++) {
     const report = simulate({ seed, steps: STEPS });
     expect({ ...report.violation, replay: replay(seed) }).toEqual({ replay: replay(seed) });
   }

@@ -57,14 +57,15 @@ export class Journal {
 
   /**
    * A result holds until a source changes; a different test file does not count. A file with skipped tests runs again in a larger tier,
-   * which installs more programs.
+   * which installs more programs. So does a file that ran a sample.
    * @param {Task} task
    */
   resultOf(task) {
     const entry = this.#entries.get(nameOf(task));
     if (entry?.sources !== this.#sourcesOf(task)) return undefined;
     const { result, tier } = entry;
-    return tier !== this.#tier && result.skipped.length > 0 && result.failed.length === 0 ? undefined : result;
+    const isPartial = result.skipped.length > 0 || result.isSample;
+    return tier !== this.#tier && isPartial && result.failed.length === 0 ? undefined : result;
   }
 
   /** @param {[Task, Result][]} results */

@@ -11,6 +11,7 @@ export const HELP = `Usage: npm test -- [OPTIONS]
   --fast            Run the static checks, and the unit tests of uncommitted changes (npm run check)
   --ci              Add the suites of .ci/run to the results of the last npm test
   --all             Run every suite, and resume the last such run unless it passed (npm run test:all)
+  --whole           Run all cases of the matrices and simulations, of which npm test takes a sample
   --restart         Do not resume
 
   --only SUITE,...  Run only these suites. Add "build" to build first
@@ -31,7 +32,7 @@ export function readOptions(args) {
   const { values } = parseArgs({
     args,
     options: {
-      ...{ fast: flag, ci: flag, all: flag, restart: flag, changed: flag, list: flag, yes: flag, record: flag },
+      ...{ fast: flag, ci: flag, all: flag, whole: flag, restart: flag, changed: flag, list: flag, yes: flag, record: flag },
       ...{ only: text, match: text, since: text, shard: text, seed: text },
       help: { ...flag, short: 'h' },
     },
@@ -48,6 +49,7 @@ export function readOptions(args) {
   return {
     ...values,
     tier,
+    isSampled: tier === 'test' && !values.whole,
     only,
     changed: values.changed || since !== undefined ? changedFiles(since) : fast && only === undefined ? uncommitted() : undefined,
     shard: values.shard === undefined ? undefined : parseShard(values.shard),

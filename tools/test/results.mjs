@@ -8,6 +8,7 @@
  * @property {string[]} skipped Each with its reason.
  * @property {string[]} [flaky] Failed at first, and passed when the file was repeated.
  * @property {boolean} [hasCrashed] Node crashed while it ran the file.
+ * @property {boolean} [isSample] The file ran only some of its generated cases.
  * @property {boolean} [wasRepeated]
  * @property {string[]} [leftRunning] Processes that had to be killed afterwards.
  * @property {number} [seconds]
@@ -51,8 +52,10 @@ export function summarize(results, notes) {
   };
   const passed = [...results.values()].reduce((sum, result) => sum + result.passed, 0);
   const failed = [...results.values()].reduce((sum, result) => sum + result.failed.length, 0);
+  const samples = [...results.values()].filter((result) => result.isSample).length;
   const lines = [
     ...section('Skipped', 'skipped'),
+    ...(samples === 0 ? [] : [`Sampled: ${samples} of the files ran only some of their generated cases (all: --whole)`]),
     ...notes,
     ...section('Left running, and killed', 'leftRunning'),
     ...section('Flaky, passed only when repeated alone with the same seed', 'flaky'),

@@ -43,8 +43,8 @@ export class TestRun {
   /** The build and the preparations that have failed, or could not start. @type {Set<string>} */
   #broken = new Set();
 
-  /** @param {Task[]} tasks @param {Tier} tier @param {Journal} journal */
-  constructor(tasks, tier, journal) {
+  /** @param {Task[]} tasks @param {{ tier: Tier, isSampled: boolean }} options @param {Journal} journal */
+  constructor(tasks, { tier, isSampled }, journal) {
     this.#tasks = tasks;
     this.#tier = tier;
     this.#journal = journal;
@@ -52,6 +52,7 @@ export class TestRun {
       ...process.env,
       INCUS_TEST_CACHE: cache,
       INCUS_TEST_SEED: String(journal.seed),
+      INCUS_TEST_SAMPLE: isSampled ? '1' : '0',
       FORCE_COLOR: process.stderr.isTTY ? '1' : '0',
     };
     for (const task of tasks) {

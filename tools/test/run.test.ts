@@ -14,7 +14,7 @@ let project: string;
 
 beforeEach(() => {
   project = realpathSync(mkdtempSync(join(tmpdir(), 'incus-ts-runner-')));
-  for (const path of ['tools', 'jest.config.mjs', 'package.json', 'test/fixtures/skip.ts'])
+  for (const path of ['tools', 'jest.config.mjs', 'package.json', 'test/fixtures/skip.ts', 'test/fixtures/sample.ts'])
     cpSync(join(root, path), join(project, path), { recursive: true, filter: (file) => !file.endsWith('.test.ts') });
   for (const directory of Object.values(DIRECTORIES).flat()) mkdirSync(join(project, directory), { recursive: true });
   symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
@@ -94,6 +94,22 @@ test('--ci counts the results of npm test, failures included, and runs the files
   expect(run('--seed', '7').stdout).toMatch(/\n0 passed, 1 failed\n$/);
   expect(run('--ci').stdout).toMatch(/\n1 passed, 1 failed\n$/);
   expect(['failing', 'skipping'].map(seedsOf)).toEqual([['7'], ['7', '7']]);
+});
+
+test('npm test runs a sample that its seed repeats, and --ci runs all cases unless --whole has', () => {
+  addTest(
+    'libs/a',
+    'matrix',
+    `import { sampleOf } from '../../test/fixtures/sample.js';
+    test('cells', () => appendFileSync('cells.log', sampleOf('cells', [...Array(50).keys()]) + ' '));`,
+  );
+  expect(run('--seed', '7').stdout).toContain('Sampled: 1 of the files');
+  for (const seed of ['7', '8']) run('--seed', seed);
+  for (const flag of ['--ci', '--whole', '--ci']) expect(run(flag).stdout).not.toContain('Sampled');
+  const cells = seedsOf('cells');
+  expect(cells.map((list) => list.split(',').length)).toEqual([5, 5, 5, 50, 50]);
+  expect(cells[1]).toBe(cells[0]);
+  expect(cells[2]).not.toBe(cells[0]);
 });
 
 test('--all resumes with the same seed, and keeps a result only while the sources are the same', () => {

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { sampleOf } from '../../../test/fixtures/sample.js';
 import { Interrupter } from '../../../test/fixtures/interruptions/interrupter.js';
 import { SIMPLE_CHANGES } from '../../../test/fixtures/interruptions/simple-changes.js';
 
@@ -9,6 +10,9 @@ afterAll(() => interrupter.dispose());
 
 test.each(['kill', 'failure'] as const)(
   'a %s at any step leaves nothing half done',
-  async (by) => expect(await interrupter.run(SIMPLE_CHANGES, by)).toEqual([]),
+  async (by) => {
+    const changes = Object.fromEntries(sampleOf(by, Object.entries(SIMPLE_CHANGES)));
+    expect(await interrupter.run(changes, by)).toEqual([]);
+  },
   600_000,
 );

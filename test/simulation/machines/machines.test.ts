@@ -1,19 +1,24 @@
 import { expect, test } from '@jest/globals';
+import { sampleSize } from '../../../tools/test/sampling.mjs';
 import { runSeed } from '../../../tools/test/seed.mjs';
 import { kept, simulateApart } from './run-apart.js';
 import type { MachinesReport } from './simulate-machines.js';
 
 test('machines with the production log and store keep every promise, for a fixed set of seeds', async () => {
-  const said = await simulateApart('machines', 1, 30);
-  expect(said).toMatch(kept(30));
+  const seeds = sampleSize(30);
+  const said = await simulateApart('machines', 1, seeds);
+  expect(said).toMatch(kept(seeds));
   const [, revisions, installed] = /; (\d+) revisions, .* (\d+) snapshots installed/.exec(said) ?? [];
-  expect(Number(revisions)).toBeGreaterThan(800);
-  expect(Number(installed)).toBeGreaterThan(5);
+  // The seeds differ too much for a sample to reach its share of each sum.
+  const isWhole = seeds === 30;
+  expect(Number(revisions)).toBeGreaterThan(isWhole ? 800 : 0);
+  if (isWhole) expect(Number(installed)).toBeGreaterThan(5);
 }, 600_000);
 
 test('fresh seeds keep them too', async () => {
   const from = runSeed();
-  expect(await simulateApart('machines', from, 12)).toMatch(kept(12));
+  const seeds = sampleSize(12);
+  expect(await simulateApart('machines', from, seeds)).toMatch(kept(seeds));
 }, 600_000);
 
 test('a server whose disk was full until the last moment writes again after its next try', async () => {

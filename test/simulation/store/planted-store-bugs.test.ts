@@ -1,11 +1,12 @@
 import { expect, test } from '@jest/globals';
+import { sampleOf } from '../../fixtures/sample.js';
 import { PLANTED_STORE_BUGS } from './planted-store-bugs.js';
 import { simulateStore } from './simulate-store.js';
 
 // A test of the tests: a simulation that finds nothing in a broken store would prove nothing about ours.
 const SEEDS_MAX = 60;
 
-test.each(PLANTED_STORE_BUGS)(
+test.each(sampleOf('store bugs', PLANTED_STORE_BUGS))(
   'the simulation notices: $name',
   async (bug) => {
     const { fromSeed = 1 } = bug;

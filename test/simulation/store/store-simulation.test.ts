@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { sampleSize } from '../../../tools/test/sampling.mjs';
 import { runSeed } from '../../../tools/test/seed.mjs';
 import { simulateStore, type StoreReport } from './simulate-store.js';
 
@@ -13,17 +14,19 @@ async function expectKept(seed: number, isUpgraded = false): Promise<StoreReport
 
 test('a fixed set of seeds keeps every promise of the store, and does something', async () => {
   const reports: StoreReport[] = [];
-  for (let seed = 1; seed <= 12; seed++) reports.push(await expectKept(seed));
+  for (let seed = 1; seed <= sampleSize(12); seed++) reports.push(await expectKept(seed));
   const sum = (of: (report: StoreReport) => number): number => reports.reduce((total, report) => total + of(report), 0);
-  expect(sum((one) => one.acknowledged)).toBeGreaterThan(600);
-  expect(sum((one) => one.retries)).toBeGreaterThan(100);
-  expect(sum((one) => one.reads)).toBeGreaterThan(250);
-  expect(sum((one) => one.trouble.length)).toBeGreaterThan(150);
+  // The seeds differ too much for a sample to reach its share of each sum.
+  const isWhole = reports.length === 12;
+  expect(sum((one) => one.acknowledged)).toBeGreaterThan(isWhole ? 600 : 0);
+  expect(sum((one) => one.retries)).toBeGreaterThan(isWhole ? 100 : 0);
+  expect(sum((one) => one.reads)).toBeGreaterThan(isWhole ? 250 : 0);
+  expect(sum((one) => one.trouble.length)).toBeGreaterThan(isWhole ? 150 : 0);
 }, 600_000);
 
 test('fresh seeds keep them too', async () => {
   const from = runSeed();
-  for (let seed = from; seed < from + 6; seed++) await expectKept(seed);
+  for (let seed = from; seed < from + sampleSize(6); seed++) await expectKept(seed);
 }, 600_000);
 
 test('members of mixed versions keep them too, and none is shut out by the schema step', async () => {

@@ -5,6 +5,7 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { failure, resultOfFile } from '../results.mjs';
+import { takeHasSampled } from '../sampling.mjs';
 import { runSeed } from '../seed.mjs';
 import { recordProgress } from './progress.mjs';
 
@@ -34,7 +35,7 @@ export default class Runner {
         this.#record({ path: current.path });
         await runner.runFile(current.path, this.globalConfig, current.context.config).then(
           (result) => {
-            this.#record({ path: current.path, result: resultOfFile(result) });
+            this.#record({ path: current.path, result: { ...resultOfFile(result), isSample: takeHasSampled() } });
             return onResult(current, result);
           },
           (error) => {

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { sampleOf } from '../../../../test/fixtures/sample.js';
 import { AccessWorld, CALLERS, type CallerName, SECRET } from '../../../../test/fixtures/access-world.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { FEATURES } from '../daemon.module.js';
@@ -78,8 +79,8 @@ async function seen(caller: CallerName, queries: readonly string[]): Promise<str
 
 test('who is limited to one project reads nothing about another, however it is asked for', async () => {
   expect((await seen('other', ['project=theirs'])).length).toBeGreaterThan(20);
-  expect(await seen('own', QUERIES)).toEqual([]);
-  expect(await seen('admin', QUERIES)).toEqual([]);
+  expect(await seen('own', sampleOf('own', QUERIES))).toEqual([]);
+  expect(await seen('admin', sampleOf('admin', QUERIES))).toEqual([]);
   expect(await seen('stranger', ['project=theirs&recursion=1', 'all-projects=true&recursion=1'])).toEqual([]);
 });
 
@@ -87,13 +88,17 @@ test('who is limited to one project reads nothing about another, however it is a
 const USELESS: Readonly<Record<string, string>> = { POST: '[]', PUT: '[]', PATCH: '[]' };
 
 test('everybody gets the answers of the matrix', async () => {
+  // The rows that may change something always run, because later rows depend on them.
+  const harmless = ROWS.filter(({ method, body }) => method === 'GET' || (method in USELESS && body === undefined));
+  const sample = sampleOf('rows', harmless);
+  const rows = ROWS.filter((row) => sample.includes(row) || !harmless.includes(row));
   const answered: string[] = [];
-  for (const { request, method, path, body = USELESS[method] } of ROWS) {
+  for (const { request, method, path, body = USELESS[method] } of rows) {
     const codes: number[] = [];
     for (const caller of CALLERS) codes.push((await world.ask(caller, { method, path: await world.path(path), body })).status);
     answered.push(`${codes.join(' ')}  ${request}`);
   }
-  expect(answered).toEqual(ROWS.map(({ codes, request }) => `${codes}  ${request}`));
+  expect(answered).toEqual(rows.map(({ codes, request }) => `${codes}  ${request}`));
   // Thousands of connections, on a machine that may be busy.
 }, 600_000);
 

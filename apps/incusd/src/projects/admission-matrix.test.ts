@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { sampleOf } from '../../../../test/fixtures/sample.js';
 import { type Guard, GUARDS } from '../../../../test/fixtures/admission/guards.js';
 import { type Cell, type Way, WAYS } from '../../../../test/fixtures/admission/ways.js';
 import { Project, World } from '../../../../test/fixtures/admission/world.js';
@@ -10,6 +11,7 @@ import { PROJECT_CONFIG_CHECKS } from './project-config.js';
 
 const FILE = join(import.meta.dirname, 'admission-matrix.txt');
 const LINES = readFileSync(FILE, 'utf8').split('\n');
+const IS_UPDATE = process.env['UPDATE_MATRIX'] === '1';
 const rows = new Map<string, string>();
 
 let world: World;
@@ -18,8 +20,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await world.slice.dispose();
-  if (process.env['UPDATE_MATRIX'] === '1')
-    writeFileSync(FILE, [...LINES.filter((line) => line.startsWith('#')), ...legend(), ...rows.values(), ''].join('\n'));
+  if (IS_UPDATE) writeFileSync(FILE, [...LINES.filter((line) => line.startsWith('#')), ...legend(), ...rows.values(), ''].join('\n'));
 });
 
 const legend = (): string[] => WAYS.map(({ name }, column) => `${'|'.repeat(column)}+ ${name}`);
@@ -47,12 +48,20 @@ test('every file that writes an instance, profile, volume, bucket, snapshot or n
 });
 
 test.each(GUARDS)('$name holds on every way in', async (guard) => {
+  const recorded = LINES.find((line) => line.endsWith(`  ${guard.name}`)) ?? '';
+  const concerned = WAYS.filter((way) => way.concerns(guard));
+  const sample = IS_UPDATE ? concerned : sampleOf(guard.name, concerned);
   let marks = '';
-  for (const way of WAYS) marks += way.concerns(guard) ? await outcomeOf(guard, way) : '.';
+  for (const [column, way] of WAYS.entries()) {
+    const known = recorded[column] ?? '.';
+    if (!concerned.includes(way)) marks += '.';
+    // A cell without a recorded outcome is always tried.
+    else marks += sample.includes(way) || known === '.' ? await outcomeOf(guard, way) : known;
+  }
   const row = `${marks}  ${guard.name}`;
   rows.set(guard.name, row);
   expect(marks).toMatch(/x/);
-  expect(row).toBe(LINES.find((line) => line.endsWith(`  ${guard.name}`)));
+  expect(row).toBe(recorded);
 });
 
 async function outcomeOf(guard: Guard, way: Way): Promise<string> {

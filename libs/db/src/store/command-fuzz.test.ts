@@ -2,6 +2,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
+import { sampleOf } from '../../../../test/fixtures/sample.js';
 import { Replicas } from '../../../../test/fixtures/replicas.js';
 import { Seeded } from '../../../../test/simulation/seeded.js';
 import { tablesOf } from '../../../../test/simulation/store/tables.js';
@@ -134,7 +135,9 @@ test('commands that end early are not understood, wherever they end', async () =
 test('commands with a changed bit are refused or mean the same to every member', async () => {
   const random = new Seeded(7);
   const said = new Set<string>();
-  for (const [at, command] of commands.entries()) {
+  const all = [...commands.entries()];
+  const steps = sampleOf('schema steps', all.slice(0, migrations.length));
+  for (const [at, command] of [...steps, ...all.slice(migrations.length)]) {
     const pair = await Pair.with(commands.slice(0, at), `bit-${at}`);
     for (const whole of [command, fromBehind(command, random)]) {
       const damaged = Array.from(whole, (byte, position) => {
