@@ -77,7 +77,7 @@ describe.each(named(MANUAL))('%s', (_name, path) => {
       const problem = await problemOf(command);
       if (problem !== undefined) problems.push(`${command}: ${problem}`);
     }
-    const wanted = commands.map((command) => /^npm run (?:--silent )?([\w:]+)/.exec(command)?.[1]);
+    const wanted = commands.map((command) => /^npm run (?:--silent )?([\w:-]+)/.exec(command)?.[1]);
     problems.push(...wanted.filter((script) => script !== undefined && !(script in scripts)).map((script) => `npm run ${script}`));
     expect(problems).toEqual([]);
   });

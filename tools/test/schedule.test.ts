@@ -42,15 +42,21 @@ describe('suites', () => {
     expect(prepared({ tier: 'test' }).flatMap(({ installs = [] }) => installs)).toEqual([...BUILD_PACKAGES, ...RUN_PACKAGES]);
   });
 
-  test('of CI run every test file outside test/release', () => {
+  test('of CI run every test file outside test/release and test/real-host', () => {
     const inCi = selectTasks(tasks, { tier: 'ci' }).flatMap(({ file }) => file ?? []);
-    expect(inCi.sort()).toEqual(files.filter((file) => file.endsWith('.test.ts') && !file.startsWith('test/release/')).sort());
+    expect(inCi.sort()).toEqual(files.filter((file) => file.endsWith('.test.ts') && !/^test\/(release|real-host)\//.test(file)).sort());
   });
 
   test('are chosen by their changed sources', () => {
     const slow = (...changed: string[]): string[] =>
       selected({ tier: 'all', changed }).filter((name) => !selected({ tier: 'ci' }).includes(name));
-    expect(slow('libs/drivers/src/network/registry.ts')).toEqual(['release/networks', 'release/stacks', 'release/mesh', 'guest/networks']);
+    expect(slow('libs/drivers/src/network/registry.ts')).toEqual([
+      'release/networks',
+      'release/stacks',
+      'release/mesh',
+      'real-host',
+      'guest/networks',
+    ]);
     expect(slow('libs/drivers/src/network/registry.test.ts', 'test/release/acme.test.ts')).toEqual(['release/acme']);
     expect(selected({ tier: 'all', changed: ['apps/incusd/src/main.ts'] })).toEqual(selected({ tier: 'ci' }));
     expect(selected({ tier: 'all', changed: [] })).toEqual([]);
