@@ -20,6 +20,11 @@ const KEEPALIVE_S = 25;
 const START_MS = 10_000;
 const STOP_MS = 1_000;
 const POLL_MS = 10;
+/**
+ * Runs a command with the key on a pipe, because Ubuntu's AppArmor profile lets `wg` open files only below /etc/wireguard. Our own
+ * standard input would be a socket, which `wg` cannot open.
+ */
+const WITH_KEY = 'key=$(cat "$1") && shift && echo "$key" | "$@"';
 
 interface Settings {
   readonly publicKey: string;
@@ -44,7 +49,7 @@ export async function convergeWireguard(plan: WireguardPlan, files: { readonly k
   ]);
   const former = [...(present?.peers.keys() ?? [])].filter((key) => !peers.some(({ publicKey }) => publicKey === key));
   const changes = [
-    ...(present?.publicKey === own.publicKey ? [] : ['private-key', files.key]),
+    ...(present?.publicKey === own.publicKey ? [] : ['private-key', '/dev/stdin']),
     // wireguard-go would close and open its socket.
     ...(present?.port === port ? [] : ['listen-port', `${port}`]),
     ...former.flatMap((key) => ['peer', key, 'remove']),
@@ -54,7 +59,7 @@ export async function convergeWireguard(plan: WireguardPlan, files: { readonly k
     ]),
   ];
   if (changes.length === 0) return;
-  await runOk(['wg', 'set', name, ...changes], { timeoutMs: 20_000 }).catch((error: unknown) => {
+  await runOk(['sh', '-c', WITH_KEY, 'sh', files.key, 'wg', 'set', name, ...changes], { timeoutMs: 20_000 }).catch((error: unknown) => {
     if (!messageOf(error).includes('Address already in use')) throw faultFrom('Failed to configure WireGuard', error);
     throw new Fault('conflict', `UDP port ${port} is in use. Set mesh.encryption.port to a free one`, {}, { cause: error });
   });
