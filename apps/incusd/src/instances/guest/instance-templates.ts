@@ -3,6 +3,8 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { applyTemplates, renderForAgent, type TemplateSubject, type TemplateTrigger } from '@incus/drivers/image/template/templates.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { isOutOfSpace } from '@incus/drivers/host/files/no-space.js';
+import { Log } from '../../log.js';
 import { isPrivileged } from '../core/security-keys.js';
 
 const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
@@ -10,8 +12,14 @@ const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
 /** Renders the templates of an image when its instance is created, copied, renamed or started. */
 @Injectable()
 export class InstanceTemplates {
-  /** Before a start: applies the trigger in `volatile.apply_template`, then the `start` trigger. */
-  async applyPending(instance: InstanceRecord, spec: InstanceSpec): Promise<void> {
+  constructor(@Log private readonly log: Log) {}
+
+  /**
+   * Before a start: applies the trigger in `volatile.apply_template`, then the `start` trigger. A full container starts without them, so
+   * that its user can free space.
+   * @returns The trigger that is left for the next start, or an empty string.
+   */
+  async applyPending(instance: InstanceRecord, spec: InstanceSpec): Promise<string> {
     const subject: TemplateSubject = {
       name: instance.name,
       type: instance.type,
@@ -22,7 +30,17 @@ export class InstanceTemplates {
       devices: instance.expandedDevices,
     };
     const due: TemplateTrigger[] = [...TRIGGERS.filter((trigger) => trigger === instance.config['volatile.apply_template']), 'start'];
-    if (!INSTANCE_TYPES[instance.type].sharesKernel) return renderForAgent(spec.volumePath, due, subject);
-    await applyTemplates(spec.volumePath, due, subject);
+    const { sharesKernel } = INSTANCE_TYPES[instance.type];
+    try {
+      await (sharesKernel ? applyTemplates : renderForAgent)(spec.volumePath, due, subject);
+      return '';
+    } catch (error) {
+      if (!sharesKernel || due.includes('create') || !isOutOfSpace(error)) throw error;
+      this.log.warn(
+        { err: error, instance: instance.name, project: instance.project },
+        'root disk is full; starting without applying templates',
+      );
+      return instance.config['volatile.apply_template'] ?? '';
+    }
   }
 }

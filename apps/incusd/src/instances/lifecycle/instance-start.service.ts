@@ -1,14 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { InstanceFreezeService } from './instance-freeze.service.js';
 import { type BootOptions, GuestBoot, isBoot } from './start/guest-boot.js';
-import { HostPreparation } from './start/host-preparation.js';
+import { HostPreparation, type PreparedStart } from './start/host-preparation.js';
 import { StartChecks } from './start/start-checks.js';
 import { type StartEvent, StartRecords } from './start/start-records.js';
 
@@ -34,19 +33,23 @@ export class InstanceStartService {
     const leaseEpoch = await this.checks.untilOwned(given, signal);
     if (this.runtime.isFrozen(given.id)) return this.freezer.unfreeze(caller, given);
     this.checks.requireStartable(given);
-    const { instance, spec } = await this.prepare(given.id, leaseEpoch, options);
-    const handle = await this.records.whileBooting(instance, () => this.guest.boot(caller, instance, spec, signal, options));
-    await this.records.recordStart(caller, instance, options.event ?? 'instance-started', isBoot(options), spec);
+    const { instance, prepared } = await this.prepare(given.id, leaseEpoch, options);
+    const handle = await this.records.whileBooting(instance, () => this.guest.boot(caller, instance, prepared.spec, signal, options));
+    await this.records.recordStart(caller, instance, options.event ?? 'instance-started', isBoot(options), prepared);
     this.problems.reportStart(instance, handle);
   }
 
-  private async prepare(id: number, leaseEpoch: string, options: StartOptions): Promise<{ instance: InstanceRecord; spec: InstanceSpec }> {
+  private async prepare(
+    id: number,
+    leaseEpoch: string,
+    options: StartOptions,
+  ): Promise<{ instance: InstanceRecord; prepared: PreparedStart }> {
     const instance = await this.records.completeConfig(id);
     // A VM that arrives by live migration is running already.
     if (options.arrive === undefined) refuseProtectedStart(instance);
     this.checks.refuseConflicts(instance);
     try {
-      return { instance, spec: await this.host.prepare(instance, leaseEpoch) };
+      return { instance, prepared: await this.host.prepare(instance, leaseEpoch) };
     } catch (error) {
       // The rename of a volume or a network changes the devices without waiting for the instance's lock.
       const now = await this.records.completeConfig(id).catch(() => instance);

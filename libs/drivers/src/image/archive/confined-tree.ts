@@ -103,9 +103,11 @@ export class ConfinedTree {
       const found = place.stats;
       if (found === undefined) return await createFile(place, content, created);
       if (!found.isFile()) throw invalid(`Not a regular file: ${path}`);
-      const file = await open(inside(place), constants.O_WRONLY | constants.O_TRUNC | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+      const file = await open(inside(place), constants.O_WRONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
       try {
+        // In this order a full disk does not leave the file empty.
         await file.writeFile(content);
+        await file.truncate(Buffer.byteLength(content));
       } finally {
         await file.close();
       }

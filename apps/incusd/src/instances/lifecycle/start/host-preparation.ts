@@ -13,6 +13,13 @@ import { runtimeConfigOfVolume } from '@incus/drivers/image/packing/runtime-conf
 import { withConfig } from '../../core/with-config.js';
 import { withApplication } from '../../oci/application-spec.js';
 
+export interface PreparedStart {
+  /** What the driver starts. */
+  readonly spec: InstanceSpec;
+  /** The value of `volatile.apply_template` after the start. */
+  readonly pendingTrigger: string;
+}
+
 /** Prepares the root volume and the networks of an instance for its start. */
 @Injectable()
 export class HostPreparation {
@@ -25,8 +32,7 @@ export class HostPreparation {
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
   ) {}
 
-  /** @returns The spec that the driver starts. */
-  async prepare(instance: InstanceRecord, leaseEpoch: string): Promise<InstanceSpec> {
+  async prepare(instance: InstanceRecord, leaseEpoch: string): Promise<PreparedStart> {
     await this.volumes.revive(this.specs.volumeOf(instance), attachedVolumes(instance));
     await this.volumes.reach(this.specs.volumeOf(instance));
     await this.sizes.reconcileRoot(instance.id, { overrides: false });
@@ -39,8 +45,8 @@ export class HostPreparation {
     await this.devices.confirm(instance);
     await this.devices.attach(instance);
     await this.volumes.setOwner(this.specs.volumeOf(instance), this.idMaps.rootUid(instance.type, instance.expandedConfig));
-    await this.templates.applyPending(instance, spec);
+    const pendingTrigger = await this.templates.applyPending(instance, spec);
     await this.devices.prepare(spec, instance);
-    return spec;
+    return { spec, pendingTrigger };
   }
 }

@@ -18,7 +18,7 @@ import { configChanges, READY_KEY, withSocketId, withVolatile } from '../../spec
 import { InstanceDevices } from '../../devices/instance-devices.js';
 import { ownInstance } from '../own-instance.js';
 import { APPLICATION_KEY } from '@incus/api/instances/oci-config.js';
-import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { PreparedStart } from './host-preparation.js';
 
 const POWER = 'volatile.last_state.power';
 
@@ -67,7 +67,7 @@ export class StartRecords {
     instance: InstanceRecord,
     event: StartEvent,
     hasBooted: boolean,
-    spec: InstanceSpec,
+    { spec, pendingTrigger }: PreparedStart,
   ): Promise<void> {
     const map = idmapJson(this.idMaps.of(instance.type, instance.expandedConfig));
     await this.store.transaction(async (tx) => {
@@ -77,7 +77,7 @@ export class StartRecords {
         'volatile.idmap.current': map,
         'volatile.idmap.next': map,
         'volatile.last_state.idmap': '[]',
-        'volatile.apply_template': '',
+        'volatile.apply_template': pendingTrigger,
         [EXIT_STATUS_KEY]: '',
         [APPLICATION_KEY]: spec.type === 'container' && spec.init.application !== undefined ? 'true' : '',
         ...(hasBooted ? { 'volatile.apply_nvram': '' } : {}),
