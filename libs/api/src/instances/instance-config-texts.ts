@@ -43,7 +43,10 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   ],
   'limits.cpu': ['Number of CPUs (`2`), a list of CPUs (`0-3`, `0,2`), or for a VM a topology (`sockets=2,cores=4,threads=2`).', 'all'],
   'limits.cpu.nodes': ['NUMA nodes whose CPUs the instance may use, such as `0` or `0-1`. `balanced` chooses the least used one.', 'all'],
-  'limits.disk.priority': ['Weight of the instance when disks are busy, from 0 to 10.', '`5`'],
+  'limits.disk.priority': [
+    'Weight of the instance when disks are busy, from 0 to 10. With cgroups v2 it needs `io.cost.qos` on the host.',
+    '`5`',
+  ],
   'limits.memory': ['Memory that the instance may use: a size such as `512MiB`, or a share of the host such as `10%`.', 'all'],
   'limits.memory.oom_priority': ['From -1000 to 1000. When the host runs out of memory, higher numbers are killed first.', '`0`'],
   'migration.stateful': ['Allows live migration, stateful stop and stateful snapshots of a VM.', '`false`'],
@@ -123,7 +126,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'limits.hugepages.1GB': ['Memory that may be in huge pages of 1 GB.'],
   'limits.memory.enforce': ['`hard`: `limits.memory` is never exceeded; `soft`: it may be, while the host has free memory.', '`hard`'],
   'limits.memory.swap': [
-    'Whether memory of the instance may be swapped out, or the size of swap it may use in addition to its limit.',
+    'Whether memory of the instance may be swapped out, or the size of swap it may use in addition to its limit. With cgroups v2 and a hard memory limit, only a size allows swap.',
     '`true`',
   ],
   'limits.memory.swap.priority': ['Priority from 0 to 10; memory with a higher priority is swapped out later. Needs cgroups v1.', '`10`'],

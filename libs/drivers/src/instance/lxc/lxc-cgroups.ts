@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, invalid } from '@incus/base/fault.js';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import {
   containerGroups,
@@ -43,10 +43,10 @@ export async function writeLimits(
   { groups }: RunningContainer,
   settings: readonly CgroupSetting[],
 ): Promise<void> {
-  for (const { controller, file, value } of settings) {
+  for (const { controller, file, value, isLifting } of settings) {
     const dir = controllerDir(cgroups, groups, controller);
-    // Not every kernel has every file of a controller; what it lacks cannot have been set either.
     if (dir !== undefined && (await readGroup(dir, file)) !== undefined) await writeGroup(dir, file, value);
+    else if (isLifting !== true) throw invalid(`Cannot apply the limit: the cgroup of the instance has no "${file}" on this host`);
   }
 }
 

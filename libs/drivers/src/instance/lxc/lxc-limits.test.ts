@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { CgroupController, CgroupVersion } from '../../host/kernel/cgroup.js';
+import { ignoredLimits, refuseIgnoredLimits } from './ignored-limits.js';
 import { changedSettings, cgroupSettings, type LimitHost } from './lxc-limits.js';
 
 const GiB = 1024 ** 3;
@@ -18,15 +19,22 @@ describe('limits as cgroup values', () => {
     [
       { 'limits.memory': '1GiB' },
       ['memory.limit_in_bytes=1073741824', 'memory.memsw.limit_in_bytes=1073741824', 'memory.soft_limit_in_bytes=966367641'],
-      ['memory.max=1073741824', 'memory.swap.max=0'],
+      ['memory.swap.max=0', 'memory.max=1073741824'],
     ],
     [
       { 'limits.memory': '25%', 'limits.memory.swap': '1GiB' },
       ['memory.limit_in_bytes=2147483625', 'memory.memsw.limit_in_bytes=3221225449', 'memory.soft_limit_in_bytes=1932735262'],
-      ['memory.max=2147483625', 'memory.swap.max=1073741824'],
+      ['memory.swap.max=1073741824', 'memory.max=2147483625'],
     ],
     [{ 'limits.memory': '1MiB', 'limits.memory.enforce': 'soft' }, ['memory.soft_limit_in_bytes=1048576'], ['memory.high=1048576']],
-    [{ 'limits.memory.swap': 'false' }, ['memory.swappiness=0'], []],
+    [{ 'limits.memory.swap': 'false' }, ['memory.swappiness=0'], ['memory.swap.max=0']],
+    [{ 'limits.memory.swap': '1MiB' }, [], ['memory.swap.max=1048576']],
+    [{ 'limits.memory.swap': 'true' }, [], []],
+    [
+      { 'limits.memory': '1MiB', 'limits.memory.enforce': 'soft', 'limits.memory.swap': 'false' },
+      ['memory.soft_limit_in_bytes=1048576', 'memory.swappiness=0'],
+      ['memory.swap.max=0', 'memory.high=1048576'],
+    ],
     [{ 'limits.memory.swap.priority': '3' }, ['memory.swappiness=67'], []],
     [{ 'limits.cpu.allowance': '50%' }, ['cpu.shares=512'], ['cpu.weight=50']],
     [
@@ -71,6 +79,26 @@ describe('live changes', () => {
       'memory.memsw.limit_in_bytes=2147483648',
       'memory.soft_limit_in_bytes=1932735283',
     ]);
+  });
+
+  test('with cgroups v2, swap stays forbidden throughout a change of the memory limit', () => {
+    const noSwap = { 'limits.memory.swap': 'false' };
+    const limited = { ...noSwap, 'limits.memory': '2GiB' };
+    expect(changes(limited, { ...noSwap, 'limits.memory': '1GiB' }, 'v2')).toEqual(['memory.swap.max=0', 'memory.max=1073741824']);
+    expect(changes(limited, noSwap, 'v2')).toEqual(['memory.max=max', 'memory.swap.max=0']);
+    expect(changes(noSwap, {}, 'v2')).toEqual(['memory.swap.max=max']);
+  });
+
+  test.each([
+    ['limits.memory.swap.priority', '3'],
+    ['limits.cpu', '8-9'],
+  ])('%s=%s without an effect is reported, and refused only as a change', (key, value) => {
+    const small = { ...host('v2'), onlineCpus: [0, 1] };
+    const config = { [key]: value };
+    expect(ignoredLimits(config, small)).toEqual([expect.stringContaining(key)]);
+    expect(ignoredLimits(config, { ...host('v1'), onlineCpus: [0, 8] })).toEqual([]);
+    expect(() => refuseIgnoredLimits({}, config, small)).toThrow(key);
+    expect(() => refuseIgnoredLimits(config, { ...config, 'user.a': '1' }, small)).not.toThrow();
   });
 
   test('a limit that is taken away is lifted, others stay', () => {

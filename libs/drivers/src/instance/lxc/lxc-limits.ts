@@ -8,6 +8,8 @@ export interface CgroupSetting {
   readonly controller: string;
   readonly file: string;
   readonly value: string;
+  /** The value lifts a limit, so a kernel without the file needs no write. */
+  readonly isLifting?: true;
 }
 
 export interface LimitHost {
@@ -34,15 +36,16 @@ function memorySettings(config: Config, host: LimitHost): CgroupSetting[] {
   const setting = (file: string, value: number): CgroupSetting => ({ controller: 'memory', file: `memory.${file}`, value: String(value) });
   const settings: CgroupSetting[] = [];
   const limit = parseMemoryLimit(config['limits.memory'], host.memoryBytes);
+  const isSoft = config['limits.memory.enforce'] === 'soft';
+  const limitsSwap = (limit !== undefined && !isSoft) || parseSwapLimit(config['limits.memory.swap']).kind !== 'allowed';
+  // It comes first, because a lower memory limit would move pages to swap.
+  if (version === 'v2' && limitsSwap && host.cgroups.swapAccounting) settings.push(setting('swap.max', swapBytes(config)));
   if (limit !== undefined) {
-    if (config['limits.memory.enforce'] === 'soft') {
+    if (isSoft) {
       settings.push(setting(version === 'v1' ? 'soft_limit_in_bytes' : 'high', limit));
     } else {
       settings.push(setting(version === 'v1' ? 'limit_in_bytes' : 'max', limit));
-      if (host.cgroups.swapAccounting) {
-        const swap = swapBytes(config);
-        settings.push(version === 'v1' ? setting('memsw.limit_in_bytes', limit + swap) : setting('swap.max', swap));
-      }
+      if (version === 'v1' && host.cgroups.swapAccounting) settings.push(setting('memsw.limit_in_bytes', limit + swapBytes(config)));
       // Version 1 reclaims only at the limit; a soft limit a little below makes it start earlier.
       if (version === 'v1') settings.push(setting('soft_limit_in_bytes', Math.trunc(limit * 0.9)));
     }
@@ -52,7 +55,7 @@ function memorySettings(config: Config, host: LimitHost): CgroupSetting[] {
   return settings;
 }
 
-/** Swap on top of memory. A boolean gives none: with `true` the kernel still swaps within the memory limit. */
+/** Swap on top of memory. As in Incus, a boolean gives none. With `true`, version 1 still swaps within the memory limit. */
 function swapBytes(config: Config): number {
   const swap = parseSwapLimit(config['limits.memory.swap']);
   return swap.kind === 'bytes' ? swap.bytes : 0;
@@ -119,7 +122,8 @@ export function unlimitedSettings(host: LimitHost): CgroupSetting[] {
   const add = (controller: string, v1: Record<string, string>, v2: Record<string, string>): void => {
     const found = host.cgroups.controllers.get(controller);
     if (found === undefined) return;
-    for (const [file, value] of Object.entries(found.version === 'v1' ? v1 : v2)) settings.push({ controller, file, value });
+    for (const [file, value] of Object.entries(found.version === 'v1' ? v1 : v2))
+      settings.push({ controller, file, value, isLifting: true });
   };
   // The limit that includes swap may never be below the plain one: it is lifted first.
   if (host.cgroups.swapAccounting) add('memory', { 'memory.memsw.limit_in_bytes': '-1' }, { 'memory.swap.max': 'max' });
@@ -144,7 +148,8 @@ export function changedSettings(before: Config, after: Config, host: LimitHost):
   const dropped = new Set([...had.keys()].filter((file) => !wanted.some((setting) => setting.file === file)));
   const memory = (file: string): boolean => file.startsWith('memory.') && file !== 'memory.swappiness';
   const memoryChanges = changed.some((setting) => memory(setting.file)) || [...dropped].some(memory);
-  // Both memory limits move together: lifting them first makes every order of old and new values possible.
-  const lifted = unlimitedSettings(host).filter(({ file }) => (memory(file) ? memoryChanges : dropped.has(file)));
+  // In version 1 both memory limits move together: lifting them first makes every order of old and new values possible.
+  const liftsMemory = memoryChanges && host.cgroups.controllers.get('memory')?.version === 'v1';
+  const lifted = unlimitedSettings(host).filter(({ file }) => dropped.has(file) || (liftsMemory && memory(file)));
   return [...lifted, ...wanted.filter((setting) => (memory(setting.file) ? memoryChanges : changed.includes(setting)))];
 }

@@ -1,0 +1,27 @@
+/** Limits that are valid, but cannot have an effect on this host. Missing cgroup controllers have warnings of their own. */
+import { parseCpuLimit, parseSwapLimit } from '@incus/api/instances/instance-limits.js';
+import { invalid } from '@incus/base/fault.js';
+import type { LimitHost } from './lxc-limits.js';
+
+type Config = Readonly<Record<string, string>>;
+type Host = LimitHost & { readonly onlineCpus: readonly number[] };
+
+/** One sentence for each such key. A container starts with them, because it may come from a different host. */
+export function ignoredLimits(config: Config, { cgroups, onlineCpus }: Host): string[] {
+  const found: string[] = [];
+  const priority = config['limits.memory.swap.priority'];
+  const maySwap = parseSwapLimit(config['limits.memory.swap']).kind !== 'forbidden';
+  if (priority && Number(priority) !== 10 && maySwap && cgroups.controllers.get('memory')?.version === 'v2')
+    found.push('limits.memory.swap.priority has no effect with cgroups v2. Use limits.memory.swap instead');
+  const cpu = parseCpuLimit(config['limits.cpu']);
+  if (cpu?.kind === 'set' && !cpu.cpus.some((one) => onlineCpus.includes(one)))
+    found.push(`limits.cpu names no CPU of this host. Choose from ${onlineCpus.join(',')}`);
+  return found;
+}
+
+/** For a change of a running container. @throws Fault `invalid` */
+export function refuseIgnoredLimits(before: Config, after: Config, host: Host): void {
+  const changed = Object.fromEntries(Object.entries(after).filter(([key, value]) => before[key] !== value));
+  const [reason] = ignoredLimits(changed, host);
+  if (reason !== undefined) throw invalid(reason);
+}
