@@ -8,7 +8,7 @@ denials() { dmesg | grep -a 'apparmor="DENIED"' | cut -c 1-400; }
 trap 'echo "failed at line $LINENO"; denials; tail -n 5 /mnt/log "$INCUS_DIR"/logs/*/*.log | cut -c 1-300' ERR
 passed() { echo "passed: $1 ($SECONDS s)"; }
 label_of() { cat "/proc/$(pgrep -n "$1")/attr/apparmor/current"; }
-loaded() { grep -c '^incus-' /sys/kernel/security/apparmor/profiles || true; }
+loaded() { grep -Ec '^(lxc-)?incus-' /sys/kernel/security/apparmor/profiles || true; }
 
 cp -a /payload/host/. /
 mount -t securityfs securityfs /sys/kernel/security
@@ -107,8 +107,22 @@ part_container() {
   incus image import /payload/image.tar.gz --alias busybox >/dev/null
   incus launch busybox c1 --storage default -c raw.apparmor='deny /secret w,'
   incus exec c1 -- sh -c 'touch /public && ! touch /secret' </dev/null
-  incus stop c1 --force
   passed 'raw.apparmor of a container'
+
+  grep -a '^lxc-incus-c1-.*//&:lxc-incus-c1-' "/proc/$(incus list c1 -f csv -c p)/attr/apparmor/current"
+  [ ! -e "$INCUS_DIR/containers/c1/apparmor" ]
+  echo text | incus file push - c1/public
+  if echo text | incus file push - c1/secret; then false; fi
+  passed 'the profile is outside the volume, and applies to file transfers'
+
+  incus launch busybox c2 --storage default -c security.privileged=true
+  incus exec c2 -- sh -ec 'mkdir /a /b; mount -t tmpfs tmpfs /a; mount -o bind /a /b; ! mount -t proc proc /b' </dev/null
+  passed 'a privileged container mounts a tmpfs, but no second procfs'
+
+  incus stop c1 c2 --force
+  [ "$(loaded)" = 0 ]
+  [ -z "$(ls /sys/kernel/security/apparmor/policy/namespaces)" ]
+  passed 'no profile of a container stays loaded'
 }
 
 for part in $PARTS; do "part_$part"; done

@@ -29,7 +29,7 @@ tar -C "$INCUS_DIR/containers/docker/" -xf /payload/docker.tar --numeric-owner r
 cp /payload/probe "$INCUS_DIR/containers/docker/rootfs/root/"
 incus start docker
 # From the host: a nesting container has an AppArmor namespace of its own, in which it is unconfined.
-grep -a '^lxc-docker_' "/proc/$(incus list docker -f csv -c p)/attr/current"
+grep -a '^lxc-incus-docker-' "/proc/$(incus list docker -f csv -c p)/attr/current"
 passed 'the container runs under its profile'
 
 inside '/root/probe sysinfo' | grep '^1073741824 '

@@ -53,10 +53,44 @@ static void prepare_writer(const struct task *init, char **groups)
 		fail("prepare the writer");
 }
 
+/* False without AppArmor. */
+static bool read_profile(pid_t pid, char *label, size_t size)
+{
+	char path[64], *mode;
+
+	snprintf(path, sizeof(path), "/proc/%d/attr/apparmor/current", pid);
+	if (read_file(path, label, size) < 0)
+		return false;
+	label[strcspn(label, "\n")] = '\0';
+	mode = strstr(label, " (");
+	if (mode != NULL)
+		*mode = '\0';
+	return true;
+}
+
+/* Returns the file through which we take the container's AppArmor label, or -1 if it has none of its own. */
+static int open_profile(pid_t pid, char *label, size_t size)
+{
+	char own[512];
+	int fd;
+
+	if (!read_profile(getpid(), own, sizeof(own)))
+		return -1;
+	if (!read_profile(pid, label, size))
+		fail("instance is not running");
+	if (strcmp(label, own) == 0 || strcmp(label, "unconfined") == 0)
+		return -1;
+	fd = open("/proc/self/attr/apparmor/current", O_WRONLY | O_CLOEXEC);
+	if (fd < 0)
+		fail("open security label");
+	return fd;
+}
+
 static void enter_running(pid_t pid, unsigned long long start_time, char **groups, char **argv)
 {
 	struct task task;
-	int namespaces;
+	char label[512];
+	int namespaces, profile;
 
 	if (task_open(&task, pid, start_time) < 0)
 		fail("instance is not running");
@@ -67,6 +101,7 @@ static void enter_running(pid_t pid, unsigned long long start_time, char **group
 		become_memory_copy(argv);
 	if (groups != NULL)
 		prepare_writer(&task, groups);
+	profile = open_profile(pid, label, sizeof(label));
 	namespaces &= CLONE_NEWUSER | CLONE_NEWNS;
 	if (namespaces != 0 && setns(task.pidfd, namespaces) < 0)
 		fail("join namespaces");
@@ -74,6 +109,8 @@ static void enter_running(pid_t pid, unsigned long long start_time, char **group
 		fail("become root of the instance");
 	if (chdir("/") < 0)
 		fail("enter root");
+	if (profile >= 0 && (dprintf(profile, "changeprofile %s", label) < 0 || close(profile) < 0))
+		fail("apply security label");
 }
 
 /*

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { Module } from '@nestjs/common';
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import type { InstanceDriver } from '@incus/drivers/instance/driver.js';
@@ -34,6 +35,7 @@ const instanceDrivers = {
               logDir: paths.logs,
               lxcPath: paths.containers,
               devicesDir: paths.devices,
+              profileCacheDir: join(paths.cache, 'apparmor'),
               sidecarPath: paths.sidecar,
             }),
             machineDriver(paths, agentPath, changes),

@@ -44,6 +44,7 @@ export const WARNING_TYPES = {
   guestFailing: high(1016, 'A VM is paused or fails'),
   memoryNotReleased: low(1017, 'A VM has more memory than its limit'),
   diskReleased: low(1018, 'A guest gave up a disk'),
+  limitIgnored: low(1019, 'A limit has no effect'),
   deviceNodesRemoved: low(1020, 'Device nodes were removed from a volume'),
   changeNotApplied: high(1030, 'A saved change is not in effect'),
   hostRepaired: { code: 1032, text: 'An outside change of the host was repaired', severity: 'moderate' },

@@ -122,6 +122,9 @@ export class GuestProblems {
     const entity = { type: 'instance', id } as const;
     // A new QEMU has all disks.
     if (type === 'virtual-machine') this.warnings.resolve({ kind: 'diskReleased', entity });
+    const ignored = handle.ignoredLimits?.join('. ');
+    if (ignored === '') this.warnings.resolve({ kind: 'limitIgnored', entity });
+    else if (ignored !== undefined) this.warnings.report({ kind: 'limitIgnored', entity, message: ignored });
     for (const { kind, flag, message } of START_WARNINGS) {
       if (handle[flag] === true) this.warnings.report({ kind, entity, message });
       else if (handle[flag] === false) this.warnings.resolve({ kind, entity });

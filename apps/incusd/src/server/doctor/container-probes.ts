@@ -6,6 +6,7 @@ import { idmappedMountsAdvice, withoutIdmappedMounts } from '@incus/drivers/host
 import { readKernelFeatures } from '@incus/drivers/host/kernel/kernel.js';
 import { installAdvice } from '@incus/drivers/host/programs/packages.js';
 import { sandbox } from '@incus/drivers/host/programs/process.js';
+import { containersWithLostProfile } from '@incus/drivers/instance/lxc/apparmor/lost-profiles.js';
 import { findLxcfs, lackOfInterception, lxcVersion } from '@incus/drivers/instance/lxc/lxc-host.js';
 import type { Paths } from '../../config/settings.js';
 import { COUNT_MIN, subordinateRange } from '../../instances/id-maps/id-maps.js';
@@ -26,7 +27,7 @@ export const containerProbes = (paths: Paths): Probes => ({
     if (lxcfs !== undefined) return ok(lxcfs.mountPoint);
     return warning("Containers see the host's memory and CPUs in /proc", `${installAdvice('lxcfs')}, and start its service`);
   },
-  apparmor: async () => apparmorOutcome('Containers', await lackOfApparmor()),
+  apparmor: () => probeApparmor(paths),
   sandbox: async () => {
     const lack = await sandbox.lack();
     if (lack === undefined) return ok('tar, skopeo, restic, lego and the S3 server run confined');
@@ -36,6 +37,13 @@ export const containerProbes = (paths: Paths): Probes => ({
   interception: probeInterception,
   'image-tools': () => probePrograms(['tar', 'gzip', 'xz', 'zstd', 'unsquashfs'], 'Images and backups', failure),
 });
+
+async function probeApparmor({ run }: Paths): Promise<Outcome> {
+  const lack = await lackOfApparmor();
+  const lost = lack === undefined ? await containersWithLostProfile(run) : [];
+  if (lost.length === 0) return apparmorOutcome('Containers', lack);
+  return warning(`The profiles of running containers were unloaded: ${lost.join(', ')}`, 'Restart these containers');
+}
 
 function probeInterception(): Outcome {
   const lack = lackOfInterception();

@@ -1,5 +1,5 @@
 /** AppArmor on this host: whether it can be used, and how profiles are written, checked, loaded and unloaded. */
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, open, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { findProgram } from '../programs/find-program.js';
@@ -82,6 +82,59 @@ const reasonIn = (stderr: string): string => stderr.trim().split('\n').at(-1) ||
 export async function loadProfile(text: string): Promise<void> {
   const { exitCode, stderr } = await run([PARSER, '--replace', '--skip-cache', '--quiet'], { input: text });
   if (exitCode !== 0) throw new Fault('internal', `Failed to load the AppArmor profile: ${reasonIn(stderr)}`);
+}
+
+export interface ProfileRules {
+  readonly always: readonly string[];
+  /** Rules that older parsers refuse, or compile wrongly. */
+  readonly sinceParser4: readonly string[];
+}
+
+/** Changes when the parser is upgraded or configured differently. Starts no program. */
+export async function parserIdentity(): Promise<string> {
+  const paths = [(await findProgram(PARSER)) ?? PARSER, '/etc/apparmor/parser.conf'];
+  const files = await Promise.all(paths.map((path) => ifPresent(stat(path))));
+  return files.map((file) => `${file?.size}:${file?.mtimeMs}`).join();
+}
+
+/** A profile in the format of the running kernel. Needs no disk space. @throws Fault with the parser's reason */
+export async function compileProfile(name: string, { always, sinceParser4 }: ProfileRules): Promise<Buffer> {
+  const major = Number(/version (\d+)/.exec((await run([PARSER, '--version'])).stdout)?.[1]);
+  const { exitCode, stdout, stderr } = await run(
+    ['bash', '-o', 'pipefail', '-c', `${PARSER} --stdout --skip-cache --quiet --jobs=0 | base64`],
+    {
+      input: profileText(name, major >= 4 ? [...sinceParser4, ...always] : always),
+      outputBytesMax: 2 ** 27,
+    },
+  );
+  if (exitCode !== 0) throw new Fault('internal', `Failed to compile the AppArmor profile: ${reasonIn(stderr)}`);
+  return Buffer.from(stdout, 'base64');
+}
+
+/** Loads or replaces a result of {@link compileProfile}. */
+export async function loadCompiled(binary: Buffer): Promise<void> {
+  const file = await open(`${KERNEL}/.replace`, 'r+');
+  try {
+    // The kernel needs it in one write, and `writeFile` splits large buffers.
+    await file.write(binary);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Whether the daemon runs in the policy namespace of a container. */
+export const isInNamespace = async (): Promise<boolean> =>
+  (await ifPresent(readFile(`${KERNEL}/.ns_stacked`, 'utf8')))?.startsWith('yes') === true;
+
+/** Creates an empty policy namespace, in place of one with that name. */
+export async function createNamespace(name: string): Promise<void> {
+  await removeNamespace(name);
+  await mkdir(`${KERNEL}/policy/namespaces/${name}`);
+}
+
+/** Also unloads the profiles in it. Does nothing if it is missing. */
+export async function removeNamespace(name: string): Promise<void> {
+  await ifPresent(rmdir(`${KERNEL}/policy/namespaces/${name}`));
 }
 
 /** Does nothing if the profile is not loaded. */

@@ -24,8 +24,10 @@ export interface LxcHost {
   readonly lxcfs: Lxcfs | undefined;
   /** The command that mounts the host's NVIDIA libraries, for a container that wants them. */
   readonly nvidiaHook?: string;
-  /** `generated` makes LXC load a profile of its own; undefined where the kernel has no AppArmor. */
-  readonly apparmorProfile: string | undefined;
+  /** The AppArmor label of the container; undefined without AppArmor. */
+  readonly apparmorProfile?: string | undefined;
+  /** System calls that the container's AppArmor profile cannot check. */
+  readonly hiddenCalls?: readonly string[];
   /** Containers with a user namespace mount a binfmt_misc of their own (Linux 6.7). */
   readonly binfmtNamespaced: boolean;
 }
@@ -197,10 +199,10 @@ function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Lin
   if (spec.privileged) lines.push(['lxc.cap.drop', PRIVILEGED_DROPS.join(' ')]);
   if (host.apparmorProfile !== undefined) {
     lines.push(['lxc.apparmor.profile', host.apparmorProfile]);
-    // Without it systemd in a container cannot set up its services; a user namespace already limits what a mount can do.
-    const nesting = !spec.privileged || isTrue(spec.config['security.nesting']);
-    if (host.apparmorProfile === 'generated' && nesting) lines.push(['lxc.apparmor.allow_nesting', '1']);
-    for (const rule of rawRules(spec.config)) lines.push(['lxc.apparmor.raw', rule.trim()]);
+    // With this line LXC mounts an uncovered /proc and /sys, which sandboxes in the container need to mount their own.
+    if (!spec.privileged || isTrue(spec.config['security.nesting'])) lines.push(['lxc.apparmor.allow_nesting', '1']);
+    // raw.lxc can ask for LXC's own profile.
+    if (host.apparmorProfile === 'generated') for (const rule of rawRules(spec.config)) lines.push(['lxc.apparmor.raw', rule.trim()]);
   } else {
     lines.push(['lxc.apparmor.profile', 'unconfined']);
   }

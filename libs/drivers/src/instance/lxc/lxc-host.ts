@@ -3,7 +3,6 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { release, totalmem, uptime } from 'node:os';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
-import { lackOfApparmor } from '../../host/kernel/apparmor.js';
 import { ifInstalled, ifPresent } from '../../host/files/if-present.js';
 import { detectCgroups, type CgroupLayout } from '../../host/kernel/cgroup.js';
 import { type NumaNodes, readNumaNodes } from '../../host/resources/numa-nodes.js';
@@ -35,7 +34,6 @@ export async function lookAtHost(): Promise<HostFacts> {
     cgroups: await detectCgroups(),
     shownPaths: new Map(shown.filter((entry) => entry !== undefined)),
     lxcfs: await findLxcfs(),
-    apparmorProfile: await apparmorProfile(),
     binfmtNamespaced: kernelAtLeast(release(), 6, 7),
     memoryBytes: totalmem(),
     onlineCpus: parseNumberRanges((await readFile('/sys/devices/system/cpu/online', 'utf8')).trim()),
@@ -63,11 +61,6 @@ export async function findLxcfs(mountPoints: readonly string[] = LXCFS_MOUNTS): 
 export function kernelAtLeast(kernelRelease: string, major: number, minor: number): boolean {
   const [, foundMajor, foundMinor] = /^(\d+)\.(\d+)/.exec(kernelRelease) ?? [];
   return Number(foundMajor) > major || (Number(foundMajor) === major && Number(foundMinor) >= minor);
-}
-
-/** `generated`: LXC makes and loads a profile for each container, where the kernel has AppArmor and the parser is installed. */
-async function apparmorProfile(): Promise<string | undefined> {
-  return (await lackOfApparmor()) === undefined ? 'generated' : undefined;
 }
 
 /** Why system calls cannot be intercepted here. As in Incus, containers then start without it: an outer container may intercept them. */

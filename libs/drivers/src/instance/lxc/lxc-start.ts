@@ -1,5 +1,5 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { chmod, rename, rm, writeFile } from 'node:fs/promises';
+import { chmod, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -12,6 +12,7 @@ import { type HostFacts, lackOfInterception } from './lxc-host.js';
 import { interceptionPolicy, interceptionRules } from './interception.js';
 import { mountedDeviceRules } from './device-access.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
+import { ROOT_IS_FULL, withUnpinnedRoot } from './full-root.js';
 import { cgroupSettings } from './lxc-limits.js';
 import { errorsIn, logLevelOf, readLog, toolErrorsIn } from './lxc-log.js';
 import { OutputLog, outputLimits } from './output-log.js';
@@ -29,6 +30,8 @@ export interface LxcPaths {
   /** INCUS_DIR/devices: a directory per instance, for what is made for its mounts. */
   readonly devicesDir: string;
   readonly sidecarPath: string;
+  /** For compiled AppArmor profiles. Default: a directory in `runDir`. */
+  readonly profileCacheDir?: string;
 }
 
 export interface InstanceFiles extends LxcFiles {
@@ -83,7 +86,9 @@ const GROUP_TAKEN_AWAY = /No such (file or directory|device) - Failed to enter c
  */
 export async function startContainer(paths: LxcPaths, facts: HostFacts, spec: ContainerSpec, cpuset: string | undefined): Promise<void> {
   for (let tries = 1; ; tries++) {
-    const failure = await tryToStart(paths, facts, spec, cpuset);
+    let failure = await tryToStart(paths, facts, spec, cpuset);
+    if (failure?.errors.some((error) => ROOT_IS_FULL.test(error)) === true)
+      failure = await withUnpinnedRoot(paths.devicesDir, spec, (unpinned) => tryToStart(paths, facts, unpinned, cpuset));
     if (failure === undefined) return;
     const { exitCode, stderr, errors } = failure;
     if (tries < TRIES_MAX && errors.some((error) => GROUP_TAKEN_AWAY.test(error))) continue;
@@ -105,7 +110,7 @@ async function tryToStart(
   cpuset: string | undefined,
 ): Promise<FailedStart | undefined> {
   if (spec.leaseEpoch !== undefined) requireLease(paths.runDir, spec.leaseEpoch);
-  const files = await prepareFiles(paths, spec);
+  const files = await prepareFiles(paths, facts, spec);
   const limits = [...cgroupSettings(spec.config, facts), ...throttleSettings(new Map(), await diskThrottles(spec), facts)];
   const commands = new Map<string, readonly string[]>();
   for (const nic of spec.nics) commands.set(nic.device, await startCommands(nic));
@@ -136,7 +141,7 @@ export async function startErrors(files: Pick<InstanceFiles, 'dir' | 'logFile' |
 }
 
 /** Small files of the daemon's own directories are written synchronously, which costs a tenth of a trip through the thread pool. */
-async function prepareFiles(paths: LxcPaths, spec: ContainerSpec): Promise<InstanceFiles> {
+async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSpec): Promise<InstanceFiles> {
   const files = filesOf(paths, spec.key);
   const logs = join(paths.logDir, spec.key);
   mkdirSync(files.dir, { recursive: true, mode: 0o700 });
@@ -144,7 +149,7 @@ async function prepareFiles(paths: LxcPaths, spec: ContainerSpec): Promise<Insta
   mkdirSync(paths.lxcPath, { recursive: true, mode: 0o711 });
   const wanted = spec.privileged ? [] : interceptionRules(spec.config);
   const rules = wanted.length > 0 && lackOfInterception() === undefined ? wanted : [];
-  const profile = seccompProfile(spec.config, spec.architecture, rules);
+  const profile = seccompProfile(spec.config, spec.architecture, rules, facts.hiddenCalls);
   // raw.seccomp and the lists of system calls can leave nothing to intercept.
   const policy = rules.length > 0 && /^\s*\w+\s+notify\b/m.test(profile ?? '') ? interceptionPolicy(spec.config) : undefined;
   if (spec.init.application !== undefined) new OutputLog(files.consoleLogFile).beginRun(outputLimits(spec.config));
@@ -162,6 +167,7 @@ async function prepareFiles(paths: LxcPaths, spec: ContainerSpec): Promise<Insta
   if (policy !== undefined) writeFileSync(files.interceptPolicy, policy, { mode: 0o600 });
   if (profile !== undefined && files.seccompProfile !== undefined) writeFileSync(files.seccompProfile, profile, { mode: 0o600 });
   // Only the container's root passes through, and it does so as the host's root: LXC opens the tree before it drops ids.
-  await chmod(spec.volumePath, 0o100);
+  // A full volume may refuse even a change to the same mode.
+  if (((await stat(spec.volumePath)).mode & 0o7777) !== 0o100) await chmod(spec.volumePath, 0o100);
   return profile === undefined ? { ...files, seccompProfile: undefined } : { ...files, isIntercepted: policy !== undefined };
 }

@@ -29,6 +29,8 @@ import type { RawConfigChecking } from '../capabilities/raw-config.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
+import { ContainerProfiles } from './apparmor/container-profiles.js';
+import { ignoredLimits, refuseIgnoredLimits } from './ignored-limits.js';
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
 import { allDirs, allowDevices, givenCpus, groupsOf, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
@@ -99,11 +101,13 @@ export class LxcDriver
   private readonly hooks: HookSocket;
   private readonly proxies: Proxies;
   private readonly sources: MadeSources;
+  private readonly profiles: ContainerProfiles;
 
   constructor(private readonly paths: LxcPaths) {
     this.agent = new SidecarAgent(paths.sidecarPath);
     this.proxies = new Proxies(paths, (process) => new Promise((resolve) => this.agent.watch(process, resolve)));
     this.sources = new MadeSources(paths.devicesDir, paths.sidecarPath);
+    this.profiles = new ContainerProfiles(paths);
     this.hooks = new HookSocket(paths.runDir, (key, target) => this.onStopping(key, target));
   }
 
@@ -124,6 +128,7 @@ export class LxcDriver
     await mkdir(this.paths.runDir, { recursive: true, mode: 0o711 });
     await this.agent.open();
     await this.hooks.open();
+    await this.profiles.open();
   }
 
   async close(): Promise<void> {
@@ -135,6 +140,7 @@ export class LxcDriver
     }
     this.agent.close();
     await this.hooks.close();
+    await this.profiles.close();
   }
 
   /** Lets LXC validate the text: its tools refuse to load a file with an unknown key. */
@@ -160,6 +166,7 @@ export class LxcDriver
     const sharedNetwork = await sharedNetworkOf(spec, this.paths, async (key) => (await readRunRecord(this.paths.runDir, key))?.init);
     try {
       const cpus = this.chooseCpus(spec);
+      const confined = { ...facts, ...(await this.profiles.load(spec)) };
       await this.hostSide(spec).prepare(spec.nics);
       // Before LXC creates the interfaces: the container has its network even if the daemon dies during the start.
       for (const nic of spec.nics) await bindPort(nic);
@@ -176,7 +183,7 @@ export class LxcDriver
         const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
         const rootfsPath = root?.source ?? spec.rootfsPath;
         const resolved = { ...prepared, rootfsPath, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
-        await withStartAdditions(this.paths, facts, resolved, (host, complete) =>
+        await withStartAdditions(this.paths, confined, resolved, (host, complete) =>
           startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
         );
       });
@@ -193,7 +200,7 @@ export class LxcDriver
       for (const nic of spec.nics) await this.limitsOf(spec).set(nic, undefined);
       await this.proxies.follow(spec.key, record.init, spec.proxies);
       if (application !== undefined) await releaseApplication(own);
-      return { pid: container.record.init.pid };
+      return { pid: container.record.init.pid, ignoredLimits: ignoredLimits(spec.config, facts) };
     } catch (error) {
       await this.abandon(spec);
       throw await this.plainReason(spec, error);
@@ -322,6 +329,7 @@ export class LxcDriver
   async update(before: ContainerSpec, after: ContainerSpec): Promise<void> {
     const container = await this.require(after);
     const facts = this.host();
+    refuseIgnoredLimits(before.config, after.config, facts);
     await loadKernelModules(after.config['linux.kernel_modules'] ?? '');
     await requireFreeHostNames(after.nics, before.nics);
     if (after.nics.length > 0) requireOwnNetwork(applicationFilesOf(this.paths, after.key));
@@ -571,6 +579,7 @@ export class LxcDriver
       await this.limitsOf(ref).end();
       await this.hostSide(ref).clear();
       await new OwnLxcfs(this.paths, ref.key).end();
+      await this.profiles.unload(ref.key);
     }
     await this.credentialsOf(ref).remove();
     await this.sources.removeAll(ref.key);

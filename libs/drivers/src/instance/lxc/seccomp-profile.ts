@@ -20,8 +20,14 @@ const ENOSYS = 38;
 /**
  * The seccomp policy of a container in LXC's format (version 2), or undefined if it has none.
  * @param intercepted Rules for `security.syscalls.intercept.*`. They never apply to a call that the user's list denies.
+ * @param hidden Further calls for the default deny list.
  */
-export function seccompProfile(config: Config, architecture: string, intercepted: readonly SyscallRule[] = []): string | undefined {
+export function seccompProfile(
+  config: Config,
+  architecture: string,
+  intercepted: readonly SyscallRule[] = [],
+  hidden: readonly string[] = [],
+): string | undefined {
   const raw = config['raw.seccomp'];
   if (raw !== undefined && raw !== '') return raw;
   const allowed = config['security.syscalls.allow'] || config['security.syscalls.whitelist'];
@@ -29,7 +35,7 @@ export function seccompProfile(config: Config, architecture: string, intercepted
   const lines: string[] = [];
   const useDefault = config['security.syscalls.deny_default'] || config['security.syscalls.blacklist_default'];
   if (!useDefault || isTrue(useDefault)) {
-    lines.push('reject_force_umount', '[all]', ...DEFAULT_DENIED.map((name) => `${name} errno ${ENOSYS}`));
+    lines.push('reject_force_umount', '[all]', ...[...DEFAULT_DENIED, ...hidden].map((name) => `${name} errno ${ENOSYS}`));
   }
   const denied = config['security.syscalls.deny'] || config['security.syscalls.blacklist'] || '';
   const deniedCalls = new Set(denied.split('\n').map((line) => line.trim().split(/\s/)[0]));
