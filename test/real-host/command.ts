@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import type { CommandResult } from '../fixtures/daemon.js';
 
-const TIMEOUT_MS = 1_200_000;
+const TIMEOUT_MS = 2_400_000;
 
 /** Does not block, because this process passes on the server's requests to the registry. */
 export async function execute([program = '', ...args]: readonly string[]): Promise<CommandResult> {

@@ -8,9 +8,13 @@ import type { Server } from './server.js';
 /** For Compose files; the client knows it as `registry:web:1`. It is BusyBox, and serves "web" on port 80. */
 export const WEB_IMAGE = `${PROXIED_HOST}/web:1`;
 
+/** In block style, as the client writes it. With other YAML each command would start Node. */
 const CLIENT_CONFIG = `default-remote: local
 remotes:
-  registry: {addr: "https://${PROXIED_HOST}", protocol: oci, public: true}
+  registry:
+    addr: https://${PROXIED_HOST}
+    protocol: oci
+    public: true
 `;
 
 /** Makes the neighbour serve {@link WEB_IMAGE}, and root's client trust it. @returns A function that stops the registry. */
