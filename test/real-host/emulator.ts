@@ -4,7 +4,6 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { inspectProcess } from '@incus/drivers/host/kernel/detached.js';
-import { PROXIED_HOST } from '../fixtures/company-certificate.js';
 import { until } from '../fixtures/until.js';
 import { ROOT } from '../harness/root.js';
 import { execute, quote } from './command.js';
@@ -69,7 +68,7 @@ export class Emulator {
     qemu.push('-kernel', join(disk, 'kernel'), '-initrd', join(disk, 'initrd'), '-append', KERNEL_OPTIONS.join(' '));
     if (saved !== undefined) qemu.push('-loadvm', SNAPSHOT);
     const namespaces = ['unshare', '--net', '--pid', '--kill-child'];
-    const neighbour = ['sh', join(ROOT, 'test/real-host/neighbour.sh'), NEIGHBOUR_ADDRESS, `${NEIGHBOUR_NAME},${PROXIED_HOST}`];
+    const neighbour = ['sh', join(ROOT, 'test/real-host/neighbour.sh'), NEIGHBOUR_ADDRESS, NEIGHBOUR_NAME];
     const log = openSync(this.path('qemu.log'), 'w');
     const args = ['--pdeathsig', this.isKept ? 'clear' : 'KILL', ...namespaces, ...neighbour, ...qemu];
     const child = spawn('setpriv', args, { cwd: this.directory, stdio: ['ignore', log, log], detached: true });

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { PROXIED_HOST } from '../fixtures/company-certificate.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
+import { NEIGHBOUR_ADDRESS } from './recipes.mjs';
 import type { Server } from './server.js';
 
 /** For Compose files; the client knows it as `registry:web:1`. It is BusyBox, and serves "web" on port 80. */
@@ -30,6 +31,8 @@ export async function serveRegistry(server: Server): Promise<() => Promise<void>
     upstream.on('error', () => client.destroy()).pipe(client);
   });
   await once(relay.listen(path), 'listening');
+  // systemd-resolved asks no DNS server for a name below `.invalid`.
+  await server.ok(`echo ${NEIGHBOUR_ADDRESS} ${PROXIED_HOST} >>/etc/hosts`);
   await server.write('/root/.config/incus/servercerts/registry.crt', registry.certificate);
   await server.write('/root/.config/incus/config.yml', CLIENT_CONFIG);
   return async () => {

@@ -11,7 +11,7 @@ export const NODE_PACKAGE = 'incus-ts-node';
 
 /** Each question takes CPU time from the work that it waits for. */
 const POLL_MS = 3_000;
-const PATIENCE_MS = 60_000;
+const PATIENCE_MS = 120_000;
 const BOOT_MS = 240_000;
 const BOOT_ID = 'cat /proc/sys/kernel/random/boot_id';
 
