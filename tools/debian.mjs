@@ -66,6 +66,8 @@ export const TEST_PACKAGES = [
   ...(/^ID=debian$/m.test(osRelease()) ? ['chromium'] : []),
   ...['etcd-server', 'etcd-client'],
   ...['lego', 'pebble'],
+  // They stay off on the host. The tests run them in namespaces, on a copy of /etc.
+  ...['iptables', 'ufw', 'firewalld'],
   ...['wireguard-tools', 'wireguard-go'],
   // A complete OVN, with its switch in user space.
   ...['openvswitch-switch', 'ovn-central', 'ovn-host', 'ovn-ic', 'ovn-ic-db', 'ethtool'],

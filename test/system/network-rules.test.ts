@@ -157,23 +157,3 @@ test('a bridge and new interfaces follow the pattern for MAC addresses; snooping
   ok('init', '--empty', 'c', '--network', bridge);
   expect(ok('config', 'get', 'c', 'volatile.eth0.hwaddr')).toMatch(/^02:33:44:/);
 });
-
-test('a firewall that drops what is forwarded is found, and is no more once it lets the bridge through', () => {
-  const module = join(import.meta.dirname, '../../libs/drivers/dist/network/bridge/blocked-forwarding.js');
-  const script = `import { blockedForwarding } from ${JSON.stringify(module)};
-    const config = { 'ipv4.address': '10.1.2.1/24', 'ipv6.address': 'fd42::1/64' };
-    console.log(JSON.stringify([...(await blockedForwarding([{ id: 1, name: 'br0', config }])).values()].flat().map(({ chain }) => chain)));
-    process.exit();`;
-  const rules = `table ip filter {
-    chain DOCKER-USER { }
-    chain FORWARD { type filter hook forward priority filter; policy drop; jump DOCKER-USER; }
-  }`;
-  const look = 'node --input-type=module -e "$SCRIPT"';
-  const mend = ['iifname br0 accept', 'oifname br0 ct state related,established accept'].map(
-    (rule) => `nft add rule ip filter DOCKER-USER ${rule}`,
-  );
-  const steps = ['set -e', look, 'nft -f - <<N', rules, 'N', look, ...mend, look].join('\n');
-  // In a network of its own: the rules are for nobody else.
-  const output = execFileSync('unshare', ['--net', 'sh', '-c', steps], { encoding: 'utf8', env: { ...process.env, SCRIPT: script } });
-  expect(output.trim().split('\n')).toEqual(['[]', '["ip filter FORWARD"]', '[]']);
-});

@@ -55,7 +55,7 @@ const orders = {
   'libs/drivers/src/instance': 'spec capabilities uefi lease nics proxies lxc qemu fake',
   'libs/drivers/src/instance/qemu':
     'monitor options firmware host hardware agent devices block command-line nbd process hotplug migration lifecycle',
-  'libs/drivers/src/network': 'links addresses config firewall floating bridge mesh parent ovn fake',
+  'libs/drivers/src/network': 'links addresses config firewall other-firewalls floating bridge mesh parent ovn fake',
   'libs/drivers/src/storage':
     'transport contract config programs layout trees block tree-driver dir btrfs zfs lvm lvmcluster ceph cephfs cephobject rbd fake',
   'libs/scheduler/src': 'starlark',

@@ -61,7 +61,8 @@ import { UplinkWatch } from './networks/watches/uplink-watch.js';
 import { ERRORS } from './networks/bgp/bgp-message.js';
 import { BgpSpeaker } from './networks/bgp/bgp-speaker.js';
 import { DnsServer } from './networks/dns/dns-server.js';
-import { ForwardingWatch } from './networks/watches/forwarding-watch.js';
+import { InstanceNeeds } from './instances/ports/instance-needs.js';
+import { FirewallsReconciler } from './networks/reconcile/firewalls.reconciler.js';
 import { MeshEndpointReconciler } from './networks/mesh/mesh-endpoint.reconciler.js';
 import { MeshPortsReconciler } from './networks/mesh/mesh-ports.reconciler.js';
 import { OverlayReconciler } from './networks/ovn/overlay.reconciler.js';
@@ -236,7 +237,6 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(MeshTargetsReconciler),
     // Apart from its stop: the repair of OVN begins as soon as the networks are up, but has to end together with their shutdown below.
     { start: () => overlays.start() },
-    nest.get(ForwardingWatch),
     nest.get(UplinkWatch),
 
     { start: () => nest.get(InstanceLinks).removeHalfMade() },
@@ -255,6 +255,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(VolumeSurrender),
     nest.get(ReplicasReconciler),
     nest.get(InstanceAclsReconciler),
+    // It starts the reconciler of other firewalls, which stops below: at a shutdown those firewalls may stop before the guests.
+    nest.get(InstanceNeeds),
     nest.get(DescriptionKeeper),
     nest.get(GuestApiListener),
     nest.get(MachineApi),
@@ -307,6 +309,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
         overlays.stop();
       },
     },
+    { stop: () => nest.get(FirewallsReconciler).stop() },
     nest.get(HostWatch),
     nest.get(ImageReplication),
     nest.get(ImageRefreshScheduler),

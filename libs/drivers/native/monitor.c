@@ -8,6 +8,7 @@
  *   lost                        the kernel has dropped events
  *   table                       an nftables table named TABLE was deleted
  *   remove NAME, add NAME       a chain or set of such a table was deleted or lost a rule; it was created or got a rule
+ *   foreign                     a different table, or one of its chains or rules, was changed
  *   commit                      the end of an nftables transaction
  *   link NAME                   an interface was deleted, is down, or lost an address
  *   bridge NAME                 a bridge was created
@@ -48,7 +49,7 @@ static void say(const char *word, const char *name)
 	if (name != NULL && strchr(name, '\n') != NULL)
 		return;
 	snprintf(line, sizeof(line), "%s%s%s\n", word, name != NULL ? " " : "", name != NULL ? name : "");
-	if ((strcmp(word, "add") == 0 || strcmp(word, "remove") == 0) && strcmp(line, last) == 0)
+	if ((strcmp(word, "add") == 0 || strcmp(word, "remove") == 0 || strcmp(word, "foreign") == 0) && strcmp(line, last) == 0)
 		return;
 	strcpy(last, line);
 	if (fputs(line, stdout) == EOF)
@@ -84,8 +85,12 @@ static void hear_firewall(const struct nlmsghdr *message)
 		return;
 	}
 	/* Tables, chains, rules and sets all name their table in the same attribute. */
-	if (strcmp(text_of(attribute_of(message, sizeof(struct nfgenmsg), NFTA_TABLE_NAME)), table) != 0)
+	if (strcmp(text_of(attribute_of(message, sizeof(struct nfgenmsg), NFTA_TABLE_NAME)), table) != 0) {
+		/* The later types are sets and their elements, which programs such as fail2ban change all the time. */
+		if (type <= NFT_MSG_DELRULE)
+			say("foreign", NULL);
 		return;
+	}
 	if (type == NFT_MSG_DELTABLE) {
 		say("table", NULL);
 		return;

@@ -66,6 +66,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
     commands: /aws:|lxcfs|nvidia| gpu|admin doctor|instances\.tpm/,
     reason: 'Needs lists of instance types, LXCFS, an NVIDIA card or a CA. test/release/instance-settings.test.ts has stand-ins',
   },
+  {
+    page: 'docs/networks/other-firewalls.md',
+    commands: /admin doctor/,
+    reason: 'Its status depends on the host. test/system/other-firewalls.test.ts follows its advice',
+  },
   { page: 'docs/clusters/etcd.md', commands: /--etcd /, reason: 'Needs etcd. test/system/cluster-etcd.test.ts runs it against one' },
   {
     page: 'docs/networks/mesh-encryption.md',

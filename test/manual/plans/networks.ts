@@ -1,6 +1,7 @@
 import type { Plan } from '../plan.js';
 
 export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
+  'docs/networks/other-firewalls.md': { setup: 'minimal_server' },
   'docs/networks/networks.md': {
     setup: 'systemctl start incusd; form_cluster two; machine single; on single "minimal_server; ip address add 192.0.2.1/24 dev eth0"',
     steps: [

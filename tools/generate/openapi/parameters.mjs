@@ -5,6 +5,7 @@ const [text, flag, integer] = [{ type: 'string' }, { type: 'boolean' }, { type: 
 /** By name, or by the last segment of a path and the name. @type {Record<string, [schema: object, description: string]>} */
 const QUERY = {
   'all-projects': [flag, 'Lists the objects of all projects, if they belong to projects.'],
+  check: [text, 'Only the check of this name.'],
   entitlement: [text, 'An entitlement to check on `object`.'],
   filter: [text, 'Keeps the objects that match, such as `status eq Running`.'],
   force: [flag, 'Proceeds although the server would otherwise refuse.'],

@@ -51,8 +51,10 @@ export interface Caller {
   readonly requestor: EventLifecycleRequestor;
   /** Must allow a request too, whatever rights the identity has. */
   readonly scriptlet?: ScriptletLimit | undefined;
-  /** Adds a warning to the reply. Does nothing once the reply is sent. */
+  /** Adds a warning to the reply. Once that is sent, the warning goes to the operation that the request has begun. */
   readonly warn?: (text: string) => void;
+  /** Says where warnings go after the reply. Only the first call counts. */
+  readonly warnLaterBy?: (warn: (text: string) => void) => void;
   /**
    * For an operation whose instance has moved away: runs the request again on the new member.
    * @returns The finished operation of that member. @throws The given error if it has a different cause

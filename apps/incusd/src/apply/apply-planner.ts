@@ -31,6 +31,7 @@ import { presumedWritten, withForeign } from './core/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
 import { requireSameLayout } from './core/stack-layout.js';
+import { PlannedTraffic } from './planned-traffic.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -55,6 +56,7 @@ export class ApplyPlanner {
     @KindsOf private readonly kinds: Kinds,
     @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
     @Inject(ImageVolumes) private readonly imageVolumes: ImageVolumes,
+    @Inject(PlannedTraffic) private readonly traffic: PlannedTraffic,
   ) {}
 
   /** @throws Fault `invalid` for a malformed request. What is wrong with single objects is in the plan */
@@ -98,6 +100,7 @@ export class ApplyPlanner {
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
       const { changes, errors } = await carryOut(tasks, caller.signal);
+      if (facts.isShown && errors.length === 0) await this.traffic.note(scene, objects);
       const plan = { changes, unchanged: tasks.length - changes.length - errors.length, errors, notes: scene.notes };
       if (errors.length > 0) return { ...plan, changes: changes.map((change) => ({ ...change, steps: [], undo: [] })) };
       // A stopped instance leaves its ports and devices to its successor.

@@ -21,7 +21,7 @@ export class ApplyController {
 
   @Post('x-plans/apply')
   async plan(@CallerOf caller: Caller, @Json(ApplyPostSchema) post: ApplyPost): Promise<Reply> {
-    const { plan } = await this.planner.plan(caller, post);
+    const { plan } = await this.planner.plan(caller, post, { isShown: true });
     // A client that does not merge sends the requests itself, and gets no rollback.
     const scope = post.merge && isStack(post.set) ? this.store.readNow((view) => updateScope(view, caller, post.set, plan)) : undefined;
     return sync({ ...plan, notes: [...plan.notes, ...(scope?.notes ?? [])] });

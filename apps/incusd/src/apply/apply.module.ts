@@ -17,16 +17,19 @@ import { SetRuns } from './run/set-runs.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
 import { StackUpdates } from './updates/stack-updates.js';
 import { StackRollback } from './updates/stack-rollback.js';
+import { PlannedTrafficController } from './planned-traffic.controller.js';
+import { PlannedTraffic } from './planned-traffic.js';
 
 @Module({
   imports: [ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
-  controllers: [ApplyController],
+  controllers: [ApplyController, PlannedTrafficController],
   providers: [
     ApplyPlanner,
     InstanceImages,
     InstanceStates,
     NewInstances,
     PlannedPorts,
+    PlannedTraffic,
     ...kindProviders,
     ImageVolumes,
     Applier,

@@ -5,12 +5,13 @@ import { removeStaleLocks } from '@incus/drivers/restic/restic-upkeep.js';
 import type { Caller } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';
 import { ResticRunner } from './core/restic-runner.js';
-import { progressOf, warningsOf } from './core/work-order.js';
+import { progressOf } from './core/work-order.js';
 import type { Job } from './jobs/job-plans.js';
 import { BackupMaker } from './making/backup-maker.js';
 import { TrialRestores } from './restoring/trial-restores.js';
 import { RepositoryPruner } from './upkeep/repository-pruner.js';
 import { RepositoryVerifier } from './upkeep/repository-verifier.js';
+import { warningsOf } from '../operations/operation-warnings.js';
 
 export interface JobRequest {
   /** Undefined: a schedule, which has waited for the job's slot. */

@@ -1,15 +1,10 @@
 import { messageOf } from '@incus/base/fault.js';
 import type { Discrepancy } from '@incus/api/server/verification.js';
-import { quote } from '@incus/api/values/go-text.js';
-import { DEFAULT_PROJECT } from '../access/caller.js';
 
 /** A way in which this member differs from the database. */
 export type Difference = Omit<Discrepancy, 'member'>;
 
 export type Subject = Pick<Difference, 'area' | 'object'>;
-
-export const objectName = (noun: string, { project, name }: { readonly project: string; readonly name: string }): string =>
-  `${noun} ${quote(name)}${project === DEFAULT_PROJECT ? '' : ` in project ${quote(project)}`}`;
 
 /** For a difference that only the operator can settle. */
 export const found = (subject: Subject, message: string, advice: string): Difference => ({ ...subject, message, status: 'found', advice });

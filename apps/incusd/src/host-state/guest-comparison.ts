@@ -14,7 +14,8 @@ import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { LiveUpdate } from '../instances/update/live-update.service.js';
 import { StoreOf } from '../store.port.js';
-import { type Difference, objectName, repairable, type Subject, uncompared } from './difference.js';
+import { type Difference, repairable, type Subject, uncompared } from './difference.js';
+import { objectName } from '../access/object-name.js';
 
 /** A busy instance is compared again later, so that it does not hold up the others. */
 const LOCK_MS = 1_000;

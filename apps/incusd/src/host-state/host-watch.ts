@@ -7,6 +7,7 @@ import { ownRules } from '@incus/drivers/network/firewall/own-rules.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { Loop } from '../loop.js';
+import { FirewallsReconciler } from '../networks/reconcile/firewalls.reconciler.js';
 import { Retries } from '../retries.js';
 import { type Difference, failed } from './difference.js';
 import { GuestComparison } from './guest-comparison.js';
@@ -37,6 +38,7 @@ export class HostWatch {
     @Inject(HostComparison) private readonly host: HostComparison,
     @Inject(NetworkComparison) private readonly networks: NetworkComparison,
     @Inject(GuestComparison) private readonly guests: GuestComparison,
+    @Inject(FirewallsReconciler) private readonly firewalls: FirewallsReconciler,
     @Log private readonly log: Log,
   ) {}
 
@@ -67,11 +69,13 @@ export class HostWatch {
       throw error;
     }
     void this.monitor.ended.then(() => this.retries.later('monitor', () => this.open()));
+    this.firewalls.rulesChanged();
     this.networks.followHelpers(onceEach(this.monitor));
     this.suspect(...HOST_PARTS);
   }
 
   private hear(event: HostEvent): void {
+    if (event.kind === 'foreign' || event.kind === 'lost') this.firewalls.rulesChanged();
     if (event.kind === 'table') ownRules.doubtAll();
     if (event.kind === 'table' || (event.kind === 'rules' && ownRules.hasAny(event.names))) this.suspect('firewall');
     else if (event.kind === 'exit') this.suspect('networks');

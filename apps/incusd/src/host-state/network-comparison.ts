@@ -7,7 +7,8 @@ import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network
 import { NetworkMaker } from '../networks/reconcile/network-maker.js';
 import { NetworksReconciler } from '../networks/reconcile/networks.reconciler.js';
 import { NetworksHere } from '../networks/state/networks-here.js';
-import { type Difference, objectName, repairable, uncompared } from './difference.js';
+import { type Difference, repairable, uncompared } from './difference.js';
+import { objectName } from '../access/object-name.js';
 
 /** Compares the bridges and helper processes of the networks that are up on this member with their configuration. */
 @Injectable()

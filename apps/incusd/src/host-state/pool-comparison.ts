@@ -14,7 +14,8 @@ import { capabilitiesOf, type UsablePool } from '../storage/core/usable-pool.js'
 import { ownerOf, refOf } from '../storage/core/volume-names.js';
 import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { StoreOf } from '../store.port.js';
-import { type Difference, found, objectName, uncompared } from './difference.js';
+import { type Difference, found, uncompared } from './difference.js';
+import { objectName } from '../access/object-name.js';
 
 /** A pool that hangs must not keep the others from being compared. */
 const ANSWER_MS = 60_000;

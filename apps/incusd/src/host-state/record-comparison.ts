@@ -10,7 +10,8 @@ import { rootVolumeOf } from '../instances/core/root-volume.js';
 import { outdatedDevices } from '../instances/devices/device-rules.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
-import { type Difference, found, objectName, uncompared } from './difference.js';
+import { type Difference, found, uncompared } from './difference.js';
+import { objectName } from '../access/object-name.js';
 
 /** Checks this member's replica of the database, its journal, and the objects that its instances name. It repairs nothing. */
 @Injectable()

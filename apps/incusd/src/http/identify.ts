@@ -43,7 +43,7 @@ export function identify(request: IncomingMessage, response: ServerResponse | un
     allProjects,
     signal: goneSignal(request.socket),
     requestor: behind === undefined ? requestorOf(identity, request) : { ...behind.requestor },
-    warn: (text: string) => addWarning(response, text),
+    ...warningsFor(response),
   };
   const scriptlet =
     behind === undefined
@@ -55,9 +55,18 @@ export function identify(request: IncomingMessage, response: ServerResponse | un
 /** A witness has passed the first request on. Those of members are not forwarded, but the further ones may have to be. */
 const asClient = (identity: Identity): Identity => (identity.kind === 'member' ? { ...identity, kind: 'tls' } : identity);
 
-/** Percent-encoded, so that the text has no commas, line breaks or characters that a header cannot hold. */
-function addWarning(response: ServerResponse | undefined, text: string): void {
-  if (response?.headersSent === false) response.appendHeader('x-incus-warning', encodeURIComponent(Buffer.from(text).toString()));
+function warningsFor(response: ServerResponse | undefined): Pick<Caller, 'warn' | 'warnLaterBy'> {
+  let later: Caller['warn'];
+  return {
+    warn(text) {
+      // Percent-encoded, so that the text has no commas, line breaks or characters that a header cannot hold.
+      if (response?.headersSent === false) response.appendHeader('x-incus-warning', encodeURIComponent(Buffer.from(text).toString()));
+      else later?.(text);
+    },
+    warnLaterBy(warn) {
+      later ??= warn;
+    },
+  };
 }
 
 /** Aborts when the connection ends. */

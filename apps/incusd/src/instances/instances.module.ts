@@ -159,6 +159,8 @@ import { BitmapsService } from './nbd/bitmaps.service.js';
 import { BlockVolumes } from './nbd/block-volumes.js';
 import { HostPortsController } from './ports/host-ports.controller.js';
 import { HostPorts } from './ports/host-ports.service.js';
+import { InstanceNeeds } from './ports/instance-needs.js';
+import { NetworkOutlook } from './ports/network-outlook.js';
 import { InstancePorts } from './ports/instance-ports.service.js';
 import { NbdService } from './nbd/nbd.service.js';
 import { DiskViews } from '../storage/core/disk-views.port.js';
@@ -243,6 +245,8 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
     BlockVolumes,
     NbdService,
     HostPorts,
+    InstanceNeeds,
+    NetworkOutlook,
     InstancePorts,
     ChangeRecordSweeper,
     DiskViewsService,

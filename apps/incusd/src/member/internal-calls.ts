@@ -13,6 +13,7 @@ import { type Admission, ApplicationSchema, type Examination, type RenewedPlace 
 import type { Discrepancy } from '@incus/api/server/verification.js';
 import type { HostPort } from './host-port.js';
 import type { MemberFacts } from './member-facts.js';
+import { PlannedTrafficSchema } from './planned-traffic.js';
 
 /** How far a member's log is. */
 export interface Position {
@@ -158,6 +159,14 @@ export const INTERNAL_CALLS = {
     path: '/internal/cluster/verify',
     request: z.object({ repair: z.boolean(), withShared: z.boolean() }),
     reply: json<readonly Omit<Discrepancy, 'member'>[]>(),
+    isRepeatable: true,
+  },
+  /** Answers a text for each need, which is empty if the member's firewalls let it pass. */
+  blockedTraffic: {
+    method: 'POST',
+    path: '/internal/cluster/blocked-traffic',
+    request: PlannedTrafficSchema,
+    reply: json<readonly string[]>(),
     isRepeatable: true,
   },
   hostPorts: { method: 'GET', path: '/internal/cluster/host-ports', reply: json<readonly HostPort[]>(), isRepeatable: true },

@@ -142,6 +142,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('cluster.upgrade_finalize'), 19],
   [key('cluster.watchdog_device'), 24],
   [key('core.https_floating_address'), 24],
+  [key('network.manage_firewalls'), 25],
   [key('limits.database'), 24],
   [key('limits.snapshots'), 24],
   [keysBelow('restricted.networks.mesh.'), 24],
@@ -280,6 +281,8 @@ export const NEWER_FEATURES = {
   exitStatus: 24,
   // The table `applied_sets`.
   stacks: 24,
+  // The extension that announces `network.manage_firewalls`.
+  manageFirewalls: 25,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;
@@ -289,6 +292,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   acmeAnswer: 22,
   acmeOrder: 22,
   awaitRelease: 23,
+  blockedTraffic: 25,
   claimMember: 22,
   clock: 24,
   compareDisk: 21,

@@ -102,6 +102,7 @@ const WIRE: NetworkType = {
     peering: false,
   },
   keys: { checks: CHECKS, texts: { 'wire.port': ['UDP port of the tunnels.', '`51820`'], 'wire.endpoint': ['Address of this member.'] } },
+  flows: () => [],
   externalInterfaces: () => [],
   createDriver: () => new WireDriver(),
   createFakeDriver: () => new WireDriver(),

@@ -6,7 +6,10 @@ import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { ServerCertificate } from '../member/certificate.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { ForwardingWatch } from './watches/forwarding-watch.js';
+import { FirewallsReconciler } from './reconcile/firewalls.reconciler.js';
+import { NetworkNeeds } from './reconcile/network-needs.js';
+import { FirewallJudge } from './watches/firewall-judge.js';
+import { FirewallWarnings } from './watches/firewall-warnings.js';
 import { NetworkForwardsController } from './forwards/network-forwards.controller.js';
 import { NetworkForwardsService } from './forwards/network-forwards.service.js';
 import { NetworkIntegrationsController } from './integrations/network-integrations.controller.js';
@@ -135,7 +138,10 @@ export const networkDriversProvider = {
     PartialFailures,
     NetworkIntegrationsService,
     DnsServer,
-    ForwardingWatch,
+    FirewallJudge,
+    FirewallWarnings,
+    FirewallsReconciler,
+    NetworkNeeds,
     UplinkWatch,
     UnmanagedInterfaces,
     NetworkLeases,
@@ -184,7 +190,8 @@ export const networkDriversProvider = {
     UplinkWatch,
     BgpSpeaker,
     DnsServer,
-    ForwardingWatch,
+    FirewallsReconciler,
+    NetworkNeeds,
     OverlayReconciler,
     NetworksReconciler,
     NicAttachments,

@@ -14,6 +14,7 @@ import { operationId } from '../member/operation-id.js';
 import { controls, isShown } from './operation-access.js';
 import { Operation, type OperationSpec } from './operation.js';
 import { WorkScheduler } from './work-scheduler.js';
+import { warningsOf } from './operation-warnings.js';
 
 /** A client that asks for the outcome a little late still finds it. */
 const KEPT_AFTER_END_MS = 5_000;
@@ -55,6 +56,7 @@ export class OperationsService {
       clock.nowMs,
       (changed) => this.onChange(changed),
     );
+    caller?.warnLaterBy?.(warningsOf(operation));
     this.operations.set(operation.id, operation);
     this.onBeginOrEnd(operation);
     this.onChange(operation);

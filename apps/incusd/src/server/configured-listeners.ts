@@ -3,13 +3,16 @@ import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
+import { MANAGE_FIREWALLS } from '@incus/api/server/other-firewalls.js';
+import type { Caller } from '../access/caller.js';
+import { FirewallsReconciler } from '../networks/reconcile/firewalls.reconciler.js';
 import { SyslogListener } from '../events/syslog-listener.js';
 import { BgpSpeaker } from '../networks/bgp/bgp-speaker.js';
 import { DnsServer } from '../networks/dns/dns-server.js';
 import { HttpsListener, type ListenAddresses } from './https-listener.js';
 import { BUCKETS_ADDRESS, S3Listener } from '../buckets/s3/s3-listener.js';
 
-/** The sockets that follow the server's configuration: HTTPS, S3, DNS, BGP and syslog. */
+/** The sockets that follow the server's configuration: HTTPS, S3, DNS, BGP and syslog. So do the rules in other firewalls. */
 @Injectable()
 export class ConfiguredListeners {
   constructor(
@@ -18,6 +21,7 @@ export class ConfiguredListeners {
     @Inject(DnsServer) private readonly dns: DnsServer,
     @Inject(BgpSpeaker) private readonly bgp: BgpSpeaker,
     @Inject(SyslogListener) private readonly syslog: SyslogListener,
+    @Inject(FirewallsReconciler) private readonly firewalls: FirewallsReconciler,
   ) {}
 
   /** @throws Fault if one of them cannot listen at its new address */
@@ -32,6 +36,13 @@ export class ConfiguredListeners {
     undo.add('restore the previous BGP identity', () => this.bgp.configure(before));
     await this.syslog.listen(isTrue(after['core.syslog_socket']));
     undo.add('restore the previous syslog socket', () => this.syslog.listen(isTrue(before['core.syslog_socket'])));
+  }
+
+  /** Call after the commit, which the other members follow by themselves. */
+  async followSaved(caller: Caller, before: ConfigMap, after: ConfigMap): Promise<void> {
+    if (before[MANAGE_FIREWALLS] === after[MANAGE_FIREWALLS]) return;
+    const isDone = await this.firewalls.reconcile();
+    for (const text of isDone ? this.firewalls.failures : ["The host's firewall is still being changed"]) caller.warn?.(text);
   }
 }
 

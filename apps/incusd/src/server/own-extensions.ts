@@ -95,4 +95,6 @@ export const OWN: readonly string[] = [
   'x_mesh_state',
   // `POST /1.0/instances` takes guests of Proxmox, VMware and VirtualBox; `/1.0/x-plans/import`; `io.bus` of `sata` and `e1000e`.
   'x_guest_import',
+  // The key `network.manage_firewalls`, and `check` of `/1.0/x-doctor`.
+  'x_manage_firewalls',
 ];

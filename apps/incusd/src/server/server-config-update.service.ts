@@ -60,6 +60,7 @@ export class ServerConfigUpdate {
       // As in Incus, the lifecycle event is sent even if no value has changed.
       await this.daemonStorage.follow(before, after, () => this.stored.save(caller, delta));
     });
+    await this.listeners.followSaved(caller, before, after);
   }
 }
 

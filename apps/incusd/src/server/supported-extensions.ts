@@ -9,6 +9,7 @@ export const supportedExtensions = (gate?: Pick<VersionGate, 'has'>): readonly s
     .filter((name) => name !== 'cluster_internal_custom_volume_copy' || gate?.has('memberVolumeCopies') !== false)
     .filter((name) => !name.startsWith('storage_bucket') || gate?.has('storageBuckets') !== false)
     .filter((name) => !OF_WHOLE_CHANGES.includes(name) || gate?.has('wholeChanges') !== false)
+    .filter((name) => name !== 'x_manage_firewalls' || gate?.has('manageFirewalls') !== false)
     .filter((name) => name !== 'x_stacks' || gate?.has('stacks') !== false)
     .filter((name) => name !== 'x_backup_sets' || gate?.has('backupSets') !== false);
 

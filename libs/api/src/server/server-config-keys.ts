@@ -221,6 +221,7 @@ const KEYS = {
   'loki.types': global({ default: 'lifecycle,logging', check: optional(listOf(oneOf('lifecycle', 'logging', 'network-acl'))) }),
 
   'network.hwaddr_pattern': global({ default: DEFAULT_MAC_PATTERN, check: optional(isMacPattern) }),
+  'network.manage_firewalls': global({ type: 'bool', check: optional(isBool) }),
   'network.ovn.ca_cert': global(),
   'network.ovn.client_cert': global(),
   'network.ovn.client_key': global({ sensitive: true }),

@@ -115,6 +115,8 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'loki.types': 'Types of events that are sent to Loki: `lifecycle`, `logging` and `network-acl`.',
 
   'network.hwaddr_pattern': 'Pattern of generated MAC addresses; each `x` stands for any digit.',
+  'network.manage_firewalls':
+    'The daemon keeps the rules that networks and published ports need in [Docker, ufw and firewalld](../networks/other-firewalls.md).',
   'network.ovn.ca_cert': 'CA certificate for OVN, in PEM. Default: `/etc/ovn/ovn-central.crt`.',
   'network.ovn.client_cert': 'Client certificate for OVN, in PEM. Default: `/etc/ovn/cert_host`.',
   'network.ovn.client_key': 'Key of `network.ovn.client_cert`, in PEM. Default: `/etc/ovn/key_host`.',

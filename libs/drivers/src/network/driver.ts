@@ -131,6 +131,8 @@ export interface NetworkDriver {
   applyAcls?(network: NetworkSpec): Promise<boolean>;
   /** What the host lacks of a network that was applied, as sentences. {@link converge} repairs it. Firewall rules are not compared. */
   faults?(network: NetworkName & Pick<NetworkSpec, 'config'>): Promise<string[]>;
+  /** Why DHCP has no IPv4 address for this NIC, with the next step. Not needed if a start fails without one. */
+  addressLack?(network: NetworkSpec, nic: NicReservation): Promise<string | undefined>;
   /** The processes that serve the network now. */
   helpers?(network: NetworkName): ProcessIdentity[];
   /** Removes everything from the host: interface, processes, firewall rules, files. Safe to repeat. */

@@ -3,9 +3,10 @@ import type { NetworkTypeGuide } from '@incus/api/server/drivers.js';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import type { OvsdbRemote } from '../ovsdb/ovsdb-connection.js';
 import type { MeshAccess } from './config/mesh-spec.js';
-import type { NetworkDriver } from './driver.js';
+import type { NetworkDriver, NetworkSpec } from './driver.js';
 import type { StoredNetwork } from './ovn/stored-network.js';
 import { type KeyRules } from '@incus/api/values/key-rules.js';
+import type { Flow } from './other-firewalls/flow.js';
 
 /** Everything that the daemon knows about a network type. `registry.ts` lists the types. */
 export interface NetworkType extends NetworkTypeFacts {
@@ -18,6 +19,8 @@ export interface NetworkType extends NetworkTypeFacts {
   readonly keys: { readonly checks: KeyRules; readonly texts: KeyTexts };
   /** The host's interfaces that connect such a network to the outside. The daemon warns while one has no carrier. */
   externalInterfaces(config: Readonly<Record<string, string>>): string[];
+  /** What must pass the other firewalls of a host. Doctor, health, plans and `network.manage_firewalls` go by it. */
+  flows(network: NetworkSpec): Flow[];
   createDriver(context: NetworkDriverContext): NetworkDriver;
   /** A driver that leaves the host alone, for `--fake` and unit tests. Without one, the type is not available there. */
   createFakeDriver?(context: NetworkDriverContext): NetworkDriver;

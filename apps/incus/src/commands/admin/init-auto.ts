@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import type { InitNetworksProjectPost, InitPreseed } from '@incus/api/server/init.js';
 import type { Network } from '@incus/api/networks/network.js';
 import type { Profile } from '@incus/api/projects/profile.js';
+import { MANAGE_FIREWALLS } from '@incus/api/server/other-firewalls.js';
 import type { Server } from '@incus/api/server/server.js';
 import type { StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { messageOf } from '@incus/base/fault.js';
@@ -32,7 +33,7 @@ export async function preseedOfFlags(client: IncusClient, server: Server, flags:
   const network = (await needsNetwork(client)) ? newNetwork() : undefined;
   if (network !== undefined) devices['eth0'] = { type: 'nic', network: network.name, name: 'eth0' };
   const profile = { config: {}, description: '', devices, name: 'default', Project: 'default' };
-  const config: Record<string, string> = {};
+  const config: Record<string, string> = flags['manage-firewalls'] ? { [MANAGE_FIREWALLS]: 'true' } : {};
   if (flags['network-address'] !== '') {
     const port = flags['network-port'] === -1 ? HTTPS_PORT : flags['network-port'];
     config['core.https_address'] = joinHostPort(withoutBrackets(flags['network-address']), port);

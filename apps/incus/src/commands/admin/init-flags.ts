@@ -7,6 +7,7 @@ export const INIT_FLAGS = {
   preseed: boolFlag('Pre-seed mode, expects YAML config from stdin'),
   witness: boolFlag('Join a cluster as a witness, which votes and holds no instances'),
   dump: boolFlag('Dump YAML config to stdout'),
+  'manage-firewalls': boolFlag('Keep the needed rules in Docker, ufw and firewalld, with --auto or --minimal'),
   'network-address': textFlag('Address to bind to (default: none)'),
   'network-port': intFlag('Port to bind to (default: 8443)', { initial: -1 }),
   'storage-backend': textFlag('Storage backend to use (btrfs, dir, lvm or zfs, default: dir)'),

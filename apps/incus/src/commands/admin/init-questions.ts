@@ -17,6 +17,7 @@ import { yamlOf } from '../../output/render.js';
 import { print, printErrorLine, printLine } from '../../output/stdio.js';
 import { confirmJoin } from '../cluster/join-steps.js';
 import { introduceServer, redeemJoinToken } from './cluster-join.js';
+import { askFirewalls } from './init-firewalls.js';
 import { askStoragePool } from './init-storage-questions.js';
 import { canonicalAddress, HTTPS_PORT, ownAddress } from './network-address.js';
 import { ifFound } from '../../cli/if-found.js';
@@ -67,6 +68,7 @@ export async function askPreseed(client: IncusClient, server: Server): Promise<I
   if (!joining) {
     await askStorage(preseed, client, server);
     await askNetworking(preseed, client);
+    await askFirewalls(preseed, client);
     await askDaemon(preseed, server);
   }
   if (askBool('Would you like a YAML "init" preseed to be printed? (yes/no) [default=no]: ', 'no')) {

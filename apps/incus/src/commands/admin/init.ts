@@ -15,6 +15,7 @@ import { joinCluster } from '../cluster/join-steps.js';
 import { redeemJoinToken } from './cluster-join.js';
 import { preseedOfFlags } from './init-auto.js';
 import { printDump } from './init-dump.js';
+import { warnOfFirewalls } from './init-firewalls.js';
 import type { InitFlags } from './init-flags.js';
 import { INIT_FLAGS } from './init-flags.js';
 import { askPreseed, askWitnessPreseed } from './init-questions.js';
@@ -25,7 +26,7 @@ export const init = command({
   name: 'init',
   usage: '[<preseed file>]',
   short: 'Configure the daemon',
-  example: `init --minimal
+  example: `init --minimal [--manage-firewalls]
 
 init --auto [--network-address=IP] [--network-port=8443] [--storage-backend=dir]
             [--storage-create-device=DEVICE] [--storage-create-loop=SIZE]
@@ -54,6 +55,7 @@ init --dump`,
     if (flags.witness)
       throw new Error('--witness needs a preseed that joins a cluster: set cluster.server_address and cluster.cluster_token');
     await applyPreseed(client, preseed);
+    await warnOfFirewalls(client);
   },
 });
 
@@ -62,6 +64,7 @@ function checkCombination(flags: InitFlags): void {
   if (flags.minimal && flags.preseed) throw new Error("Can't use --minimal and --preseed together");
   if (flags.minimal && flags.auto) throw new Error("Can't use --minimal and --auto together");
   if (flags.witness && (flags.auto || flags.minimal || flags.dump)) throw new Error("Can't use --witness with --auto, --minimal or --dump");
+  if (flags['manage-firewalls'] && !flags.auto && !flags.minimal) throw new Error('--manage-firewalls requires --auto or --minimal');
   const configured =
     flags['network-address'] !== '' ||
     flags['network-port'] !== -1 ||

@@ -7,7 +7,7 @@ import type { SourceImage } from '../../images/image-source.port.js';
 import { nameOf } from './object-names.js';
 import { demandRequest, mayRequest } from './request-rights.js';
 
-/** What only a run of the server knows. */
+/** What the plan is for, and what only a run of the server knows. */
 export interface RunFacts {
   /** The images that it has downloaded, by the link of their instance. */
   readonly pulled?: ReadonlyMap<string, SourceImage>;
@@ -15,6 +15,8 @@ export interface RunFacts {
   readonly hasCheckpoint?: boolean;
   /** The objects say only what is to change, so nothing is removed from them. */
   readonly isPartial?: boolean;
+  /** A user reads the plan, so its notes are worth asking other members for. */
+  readonly isShown?: boolean;
   /** Pruning leaves volumes alone. */
   readonly keepsVolumes?: boolean;
 }

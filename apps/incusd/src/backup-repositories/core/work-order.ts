@@ -38,9 +38,3 @@ export interface BackupOrder extends WorkOrder {
   readonly full: boolean;
   readonly lockPatienceMs?: number;
 }
-
-/** Adds sentences to the warning of an operation, which clients print. */
-export function warningsOf(operation: Pick<Operation, 'updateMetadata'>): (text: string) => void {
-  const texts = new Set<string>();
-  return (text) => operation.updateMetadata({ x_warning: [...texts.add(text)].join('. ') });
-}

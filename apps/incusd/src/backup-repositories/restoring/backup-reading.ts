@@ -8,9 +8,10 @@ import type { DescribedBackup, DescribedVolumeBackup } from '@incus/drivers/imag
 import { readIndex, restoreVolume } from '@incus/drivers/restic/restore-volume.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
-import { type Progress, progressOf, warningsOf } from '../core/work-order.js';
+import { type Progress, progressOf } from '../core/work-order.js';
 import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
+import { warningsOf } from '../../operations/operation-warnings.js';
 
 export interface RestoreWork {
   readonly progress: Progress;

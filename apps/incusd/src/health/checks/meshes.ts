@@ -1,5 +1,5 @@
 import { quote } from '@incus/api/values/go-text.js';
-import { PORT_OPENERS } from '@incus/drivers/network/firewall/blocked-ports.js';
+import { PORT_OPENERS } from '@incus/drivers/network/other-firewalls/blocked-ports.js';
 import { familyOf } from '@incus/drivers/network/mesh/mesh-plan.js';
 import { type Reach, REACHES } from '@incus/drivers/network/mesh/mesh-probes.js';
 import { link } from '../../access/caller.js';

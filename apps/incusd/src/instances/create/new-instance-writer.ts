@@ -9,7 +9,7 @@ import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes
 import { StoreOf } from '../../store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { requireNewPlacement } from '../core/placement-rules.js';
-import { InstancePowerService } from '../lifecycle/instance-power.service.js';
+import { PowerOperations } from '../lifecycle/power-operations.service.js';
 import { PLAIN_START } from '../lifecycle/power-actions.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import type { NewInstancePlan } from './new-instance-planner.js';
@@ -38,7 +38,7 @@ export class NewInstanceWriter {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
+    @Inject(PowerOperations) private readonly power: PowerOperations,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @Inject(InstanceDevices) private readonly devices: InstanceDevices,
     @MemberNameOf private readonly memberName: MemberName,

@@ -7,7 +7,6 @@ import type { Caller } from '../../access/caller.js';
 import type { Operation } from '../../operations/operation.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestProblems } from '../guest/guest-problems.js';
-import { InstancePowerService } from './instance-power.service.js';
 import { PolicyRestarts } from './policy-restarts.js';
 import { actionOf } from './power-actions.js';
 import { PowerOperations } from './power-operations.service.js';
@@ -17,7 +16,6 @@ import { RemotePower } from './remote-power.js';
 @Injectable()
 export class BulkPower {
   constructor(
-    @Inject(InstancePowerService) private readonly power: InstancePowerService,
     @Inject(PowerOperations) private readonly operations: PowerOperations,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(GuestProblems) private readonly problems: GuestProblems,
@@ -31,7 +29,7 @@ export class BulkPower {
     const others = all.filter((one) => this.remote.isRemote(one));
     return this.operations.begin(caller, caller.project, instances, put, async (signal) => {
       const [results, elsewhere] = await Promise.all([
-        Promise.allSettled(instances.map((instance) => this.power.apply(caller, instance, put, signal))),
+        Promise.allSettled(instances.map((instance) => this.operations.apply(caller, instance, put, signal))),
         this.remote.change(caller, others, put, signal).catch((error: unknown) => [messageOf(error)]),
       ]);
       const failures = results.flatMap((result, index) =>

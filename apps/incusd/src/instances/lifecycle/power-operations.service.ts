@@ -8,6 +8,7 @@ import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SavedMemory } from '../guest/saved-state.js';
+import { NetworkOutlook } from '../ports/network-outlook.js';
 import { InstancePowerService } from './instance-power.service.js';
 import { actionOf, DESCRIPTIONS, waitsForGuest } from './power-actions.js';
 
@@ -20,11 +21,18 @@ export class PowerOperations {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SavedMemory) private readonly memory: SavedMemory,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(NetworkOutlook) private readonly outlook: NetworkOutlook,
   ) {}
 
   /** `PUT /1.0/instances/{name}/state` */
   changeOne(caller: Caller, instance: InstanceRecord, put: InstanceStatePut): Operation {
-    return this.begin(caller, instance.project, [instance], put, (signal) => this.power.apply(caller, instance, put, signal));
+    return this.begin(caller, instance.project, [instance], put, (signal) => this.apply(caller, instance, put, signal));
+  }
+
+  /** The work for one instance, within an operation of the caller. */
+  async apply(caller: Caller, instance: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
+    await this.power.apply(caller, instance, put, signal);
+    if (put.action === 'start' || put.action === 'restart') await this.outlook.warn(caller, instance);
   }
 
   begin(

@@ -83,6 +83,7 @@ export const SERVER_LABELS: Labels = {
   'loki.loglevel': 'Log level for Loki',
   'loki.types': 'Events for Loki',
   'network.hwaddr_pattern': 'Pattern of MAC addresses',
+  'network.manage_firewalls': 'Keep rules in Docker, ufw and firewalld',
   'network.ovn.ca_cert': 'CA of OVN',
   'network.ovn.client_cert': 'OVN client certificate',
   'network.ovn.client_key': 'OVN client key',

@@ -18,7 +18,7 @@ export interface NetworkDevice<Network> {
 }
 
 /** Finds the network of a NIC. Projects can have networks of the same name; a `parent` is the default project's. */
-function networkFinder<Network extends NetworkName>(view: View, networks: readonly Network[]) {
+export function networkFinder<Network extends NetworkName>(view: View, networks: readonly Network[]) {
   const owners = new Map(listProjects(view).map((project) => [project.name, effectiveProjectOf(project, 'networks')]));
   return (instanceProject: string, nic: Readonly<ConfigMap>): Network | undefined => {
     const [project, name] = nic['network'] ? [owners.get(instanceProject), nic['network']] : [DEFAULT_PROJECT, nic['parent']];

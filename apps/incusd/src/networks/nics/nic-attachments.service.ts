@@ -13,7 +13,7 @@ import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
 import { capabilitiesOf, getNetworkType } from '@incus/drivers/network/registry.js';
 import { aclPolicy } from '@incus/drivers/network/firewall/acl-rules.js';
 import { bridgeSettings, serverAddresses } from '@incus/drivers/network/config/bridge-settings.js';
-import { filtersBridges } from '@incus/drivers/network/bridge/bridge-netfilter.js';
+import { filtersBridges } from '@incus/drivers/network/firewall/bridge-netfilter.js';
 import type { NetworkDriver, NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import { hostNameOf } from '@incus/drivers/network/links/host-names.js';

@@ -8,7 +8,7 @@ import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network
 import { AddressSetsHere } from '../rules/address-sets-here.js';
 import { type NetworkRules, NetworksHere } from '../state/networks-here.js';
 import { PartialFailures } from '../state/partial-failures.js';
-import { ForwardingWatch } from '../watches/forwarding-watch.js';
+import { FirewallsReconciler } from './firewalls.reconciler.js';
 import { NetworkSpecs } from './network-specs.js';
 
 /** Applies one network to this host through its driver, with its reserved addresses, ACLs and forwards, and records what is applied. */
@@ -19,7 +19,7 @@ export class NetworkMaker {
     @Inject(NetworkSpecs) private readonly specs: NetworkSpecs,
     @Inject(NetworksHere) private readonly here: NetworksHere,
     @Inject(AddressSetsHere) private readonly sets: AddressSetsHere,
-    @Inject(ForwardingWatch) private readonly forwarding: ForwardingWatch,
+    @Inject(FirewallsReconciler) private readonly firewalls: FirewallsReconciler,
     @Inject(PartialFailures) private readonly partial: PartialFailures,
   ) {}
 
@@ -29,7 +29,9 @@ export class NetworkMaker {
     await this.sets.require('inet', spec.acls ?? []);
     await this.partial.record(spec, () => networkDriver(this.drivers, network.type).converge(spec, this.specs.nicsOf(network)));
     this.here.note(network, rulesOf(spec));
-    this.forwarding.look();
+    // Its first guest asks for an address at once.
+    if (this.firewalls.isManaged) await this.firewalls.reconcile();
+    else this.firewalls.needsChanged();
     await this.checkForwards(network, spec);
     return this.partial.of(network);
   }
@@ -45,6 +47,7 @@ export class NetworkMaker {
     const isDone = onlyAclsMayDiffer && (await driver.applyAcls?.(spec)) === true;
     if (!isDone) await this.partial.record(spec, () => driver.applyRules(spec, this.specs.nicsOf(network)));
     this.here.note(network, rules);
+    this.firewalls.needsChanged();
     await this.checkForwards(network, spec);
   }
 
@@ -67,6 +70,7 @@ export class NetworkMaker {
   /** Records that the host does not have the network, so that the reconciler does not remove it. */
   forget(id: number): void {
     this.here.forget(id);
+    this.firewalls.needsChanged();
   }
 
   /** A text that changes whenever the input of {@link make} does. */
@@ -80,7 +84,7 @@ export class NetworkMaker {
   }
 
   private async checkForwards(network: NetworkRecord, spec: NetworkSpec): Promise<void> {
-    if (capabilitiesOf(network).forwards?.scope === 'member') await this.forwarding.checkForwards(spec);
+    if (capabilitiesOf(network).forwards?.scope === 'member') await this.firewalls.warnings.checkForwards(spec);
   }
 }
 

@@ -5,7 +5,7 @@ import { listNetworkForwards } from '@incus/db/repositories/networks/network-for
 import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { listNetworkPeers, type NetworkPeerRecord } from '@incus/db/repositories/networks/network-peers.repository.js';
 import { findNetwork, findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
-import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { NetworkSpec, NicReservation, OverlaySpec } from '@incus/drivers/network/driver.js';
 import type { OvnPeer } from '@incus/drivers/network/ovn/ovn-network.js';
@@ -42,13 +42,18 @@ export class NetworkSpecs {
   /** @throws Fault `invalid` for an ACL that does not exist */
   of(network: NetworkRecord): NetworkSpec {
     return this.store.readNow((view) => {
-      const forwards = listNetworkForwards(view, network.id).filter(({ member }) => member === '' || member === this.thisMember.name);
-      if (capabilitiesOf(network).routedBy === 'uplink') return { ...network, forwards, overlay: this.overlay(view, network) };
-      const spec = { ...network, forwards, acls: namedAcls(view, network.project, network.config['security.acls']) };
-      if (!capabilitiesOf(network).portsInDatabase) return spec;
-      const listeners = meshListeners(view, network.id, this.thisMember.id, this.peers);
-      return { ...spec, mesh: { self: this.thisMember.id, listeners, members: meshMembers(view, network.id) } };
+      const spec = this.withListeners(view, network);
+      if (capabilitiesOf(network).routedBy === 'uplink') return { ...spec, overlay: this.overlay(view, network) };
+      return { ...spec, acls: namedAcls(view, network.project, network.config['security.acls']) };
     });
+  }
+
+  /** The part of the spec that says which traffic arrives at a member: forwards, load balancers and the other ends of tunnels. */
+  withListeners(view: View, network: NetworkRecord, { id, name }: Pick<NodeRecord, 'id' | 'name'> = this.thisMember): NetworkSpec {
+    const forwards = listNetworkForwards(view, network.id).filter(({ member }) => member === '' || member === name);
+    if (!capabilitiesOf(network).portsInDatabase) return { ...network, forwards };
+    const listeners = meshListeners(view, network.id, id, this.peers);
+    return { ...network, forwards, mesh: { self: id, listeners, members: meshMembers(view, network.id) } };
   }
 
   /**

@@ -1,6 +1,5 @@
 import { Injectable } from '@nestjs/common';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
-import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 
 /** The rules of a network that are not part of its configuration, serialized for comparison. */
 export interface NetworkRules {
@@ -60,11 +59,6 @@ export class NetworksHere {
 
   get all(): NetworkRecord[] {
     return [...this.networks.values()];
-  }
-
-  /** The networks whose traffic passes this host's firewall. */
-  get routedByHost(): NetworkRecord[] {
-    return this.all.filter((network) => capabilitiesOf(network).routedBy === 'host');
   }
 
   /** Whether the network was last applied with this name and configuration. */

@@ -1,5 +1,6 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import { type Reply, sync } from '../../http/reply.js';
+import { QueryOf } from '../../http/request.js';
 import { DoctorService } from './doctor.service.js';
 
 /** `/1.0/x-doctor`: what this host can do and what it lacks. */
@@ -8,7 +9,8 @@ export class DoctorController {
   constructor(@Inject(DoctorService) private readonly doctor: DoctorService) {}
 
   @Get()
-  async get(): Promise<Reply> {
-    return sync(await this.doctor.checks());
+  async get(@QueryOf query: URLSearchParams): Promise<Reply> {
+    const name = query.get('check');
+    return sync(await (name ? this.doctor.check(name) : this.doctor.checks()));
   }
 }

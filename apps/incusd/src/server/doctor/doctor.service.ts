@@ -1,5 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { HostCheck } from '@incus/api/host/doctor.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { notFound } from '@incus/base/fault.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
@@ -9,7 +11,7 @@ import { checkVmHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
 import { Settings } from '../../config/settings.js';
 import { machineNeeds } from '../../instances/core/vm-requirements.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { NetworksHere } from '../../networks/state/networks-here.js';
+import { FirewallsReconciler } from '../../networks/reconcile/firewalls.reconciler.js';
 import { StorageFacts } from '../../storage/pools/storage-facts.port.js';
 import { StoreOf } from '../../store.port.js';
 import { backupProbes } from './backup-probes.js';
@@ -28,7 +30,7 @@ export class DoctorService {
     @Settings private readonly settings: Settings,
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(NetworksHere) private readonly networks: NetworksHere,
+    @Inject(FirewallsReconciler) private readonly firewalls: FirewallsReconciler,
     @StorageFacts private readonly storage: StorageFacts,
   ) {}
 
@@ -41,11 +43,19 @@ export class DoctorService {
       runProbes('containers', { ...containerProbes(this.settings.paths), ...containerSettingProbes(server, own) }),
       this.machineChecks(own.filter(({ type }) => type === 'virtual-machine')),
       runProbes('vms', vmSettingProbes(server)),
-      runProbes('networks', networkProbes(this.networks.routedByHost)),
+      runProbes('networks', networkProbes(this.firewalls)),
       runProbes('storage', storageProbes({ available: namesOf(this.storage.available()), used: namesOf(this.storage.used()) })),
       runProbes('storage', this.store.readNow(listBackupRepositories).length === 0 ? {} : backupProbes(this.settings.paths.sidecar)),
     ]);
     return areas.flat();
+  }
+
+  /** A check of the networks runs alone, which takes a fraction of the time. @throws Fault `not-found` */
+  async check(name: string): Promise<HostCheck[]> {
+    const probes = Object.entries(networkProbes(this.firewalls)).filter(([own]) => own === name);
+    const found = probes.length > 0 ? await runProbes('networks', Object.fromEntries(probes)) : await this.checks();
+    if (!found.some((one) => one.name === name)) throw notFound(`This server has no check ${quote(name)}`);
+    return found.filter((one) => one.name === name);
   }
 
   /** Everything for VMs is optional until a VM of this member cannot start without it. */

@@ -11,6 +11,8 @@ export type HostEvent =
   | { readonly kind: 'bridge'; readonly name: string }
   /** A transaction deleted these chains or sets, or rules in them. */
   | { readonly kind: 'rules'; readonly names: readonly string[] }
+  /** The rules of a different table have changed. */
+  | { readonly kind: 'foreign' }
   /** `table`: the table was deleted. `exit`: a watched process has ended. `lost`: the kernel has dropped events. */
   | { readonly kind: 'table' | 'exit' | 'lost' };
 
@@ -30,7 +32,7 @@ export function monitorLines(hear: (event: HostEvent) => void): (line: string) =
     if (kind === 'remove') removed.add(name);
     else if (kind === 'add') removed.delete(name);
     else if (kind === 'link' || kind === 'bridge') hear({ kind, name });
-    else if (kind === 'table' || kind === 'exit' || kind === 'lost') hear({ kind });
+    else if (kind === 'table' || kind === 'exit' || kind === 'lost' || kind === 'foreign') hear({ kind });
     else if (kind === 'commit' && removed.size > 0) {
       hear({ kind: 'rules', names: [...removed] });
       removed.clear();

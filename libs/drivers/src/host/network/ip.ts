@@ -54,12 +54,17 @@ export async function forwardingEntries(port: string): Promise<unknown[]> {
   return JSON.parse(output.trim() || '[]') as unknown[];
 }
 
-/** The interface of the default route. Empty if the host has no default route. */
-export async function uplinkOf(family: 4 | 6): Promise<string> {
+export interface DefaultRoute {
+  readonly dev?: string;
+  readonly gateway?: string;
+}
+
+/** Of several next hops, the first. */
+export async function defaultRoute(family: 4 | 6): Promise<DefaultRoute | undefined> {
   // Not in a batch: a default route there is always that of IPv4.
   const output = await runOk(['ip', `-${family}`, '-j', 'route', 'show', 'default'], { timeoutMs: 20_000 });
-  const routes = JSON.parse(output.trim() || '[]') as readonly { readonly dev?: string }[];
-  return routes[0]?.dev ?? '';
+  const routes = JSON.parse(output.trim() || '[]') as readonly (DefaultRoute & { readonly nexthops?: DefaultRoute[] })[];
+  return routes[0]?.nexthops?.[0] ?? routes[0];
 }
 
 function inputOf(lines: readonly string[]): string {

@@ -118,6 +118,17 @@ export async function endedRelays(runDir: string, key: string, wanted: readonly 
   return wanted.filter(({ kind, device }) => kind === 'relay' && !running.includes(device)).map(({ device }) => device);
 }
 
+/** The place of `bind` and `listen` among the arguments of a relay. */
+const BIND_AT = 5;
+
+/** Where the running relays of an instance listen on the host, as `tcp:0.0.0.0:80`. */
+export async function relayAddresses(runDir: string, key: string): Promise<string[]> {
+  return (await presentProxies(runDir, key)).flatMap(({ does, process }) => {
+    const [bind, listen = ''] = does.split('\0').slice(BIND_AT);
+    return process !== undefined && bind === 'host' ? [listen] : [];
+  });
+}
+
 async function presentProxies(runDir: string, key: string): Promise<Present[]> {
   const dir = join(runDir, key);
   const names = (await ifPresent(readdir(dir))) ?? [];

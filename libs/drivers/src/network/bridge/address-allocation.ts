@@ -77,6 +77,28 @@ export async function readAddresses(paths: Pick<DnsmasqPaths, 'hosts' | 'leases'
 export const readReservation = async (paths: Pick<DnsmasqPaths, 'hosts'>, fileName: string): Promise<ReturnType<typeof parseHostLine>> =>
   parseHostLine(await orNothing(readFile(`${paths.hosts}/${fileName}`, 'utf8'), ''));
 
+/** Reservations have a file each, so they are read only when leases leave at most this many addresses. */
+const NEARLY_FULL = 16;
+
+/** Whether dnsmasq has no IPv4 address left for a MAC address. */
+export async function isRangeFull(
+  settings: BridgeSettings,
+  paths: Pick<DnsmasqPaths, 'hosts' | 'leases'>,
+  hwaddr: string,
+): Promise<boolean> {
+  const { ipv4 } = settings;
+  if (ipv4 === undefined) return false;
+  const configured = rangesOf(settings, 4);
+  const ranges = configured.length > 0 ? configured : [{ start: nthAddress(ipv4.subnet, 2).value, end: nthAddress(ipv4.subnet, -2).value }];
+  const size = ranges.reduce((sum, { start, end }) => sum + Number(end - start) + 1, 0);
+  const leaseCount = (await orNothing(readFile(paths.leases, 'utf8'), '')).match(/^\d+ \S+ \d+\./gm)?.length ?? 0;
+  if (size - leaseCount > NEARLY_FULL) return false;
+  const { reserved, leases } = await readAddresses(paths);
+  const holders = [...leases, ...[...reserved.values()].map((host) => ({ hwaddr: host.hwaddr, address: host.ipv4 ?? '' }))];
+  const taken = holders.filter((one) => one.hwaddr !== hwaddr.toLowerCase()).flatMap(({ address }) => parseIp(address) ?? []);
+  return new Set([ipv4.gateway.address, ...taken].filter((one) => isValid(one, ipv4, ranges)).map(formatIp)).size >= size;
+}
+
 type Fixed = Readonly<Record<'ipv4' | 'ipv6', string | undefined>>;
 
 /** Whether two NICs have the same fixed address. */

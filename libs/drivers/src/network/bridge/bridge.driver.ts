@@ -11,7 +11,7 @@ import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, 
 import { rulesetOf } from '../firewall/nft-network.js';
 import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
-import { pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
+import { isRangeFull, pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
 import { checkBridgeAddresses } from './bridge-addresses.js';
 import { enableHairpin } from './hairpin-ports.js';
 import { canShareMac, checkBridgeConfig, checkNetworkName } from './bridge-rules.js';
@@ -156,6 +156,13 @@ export class BridgeDriver implements NetworkDriver {
       hostname: nic.dnsName && leaseNameOf(nic.instanceKey),
     };
     await this.host.endLeases(network.name, settings, holder);
+  }
+
+  async addressLack({ name, config }: NetworkSpec, nic: NicReservation): Promise<string | undefined> {
+    const settings = bridgeSettings(name, config);
+    if (settings.ipv4?.dhcp !== true || nic.config?.['ipv4.address'] === 'none') return undefined;
+    if (nic.ipv4 !== undefined || !(await isRangeFull(settings, this.host.paths(name), nic.hwaddr))) return undefined;
+    return `All addresses of network "${name}" are leased. Widen its ipv4.dhcp.ranges or its subnet, or delete instances`;
   }
 
   async leases(network: NetworkSpec, known: readonly KnownNic[], location: string): Promise<NetworkLease[]> {

@@ -5,6 +5,8 @@ import { keysBelow, type NetworkType } from '../network-type.js';
 import { BRIDGE_RULES, TUNNEL_RULES } from './bridge-rules.js';
 import { BRIDGE_TEXTS, TUNNEL_TEXTS } from './bridge-texts.js';
 import { BridgeDriver } from './bridge.driver.js';
+import { bridgeSettings } from '../config/bridge-settings.js';
+import { bridgeFlows } from '../other-firewalls/network-flows.js';
 
 export const BRIDGE: NetworkType = {
   ...INCUS_NETWORK_TYPES.bridge,
@@ -28,6 +30,7 @@ export const BRIDGE: NetworkType = {
     checks: { ...BRIDGE_RULES, ...keysBelow('bgp.peers', BGP_PEER_RULES), ...keysBelow('tunnel', TUNNEL_RULES) },
     texts: { ...BRIDGE_TEXTS, ...keysBelow('bgp.peers', BGP_PEER_TEXTS), ...keysBelow('tunnel', TUNNEL_TEXTS) },
   },
+  flows: ({ name, config, forwards }) => bridgeFlows(name, bridgeSettings(name, config), forwards),
   externalInterfaces: externalInterfaceNames,
   createDriver: (context) => new BridgeDriver(context),
 };

@@ -1,5 +1,5 @@
 import { readdir, writeFile } from 'node:fs/promises';
-import { filtersBridges } from './bridge-netfilter.js';
+import { filtersBridges } from '../firewall/bridge-netfilter.js';
 
 /**
  * With bridge netfilter, turns on hairpin mode for the ports of guests, so that an instance can reach itself through a forward.

@@ -9,7 +9,12 @@ export interface Tunnel {
   readonly type: readonly string[];
   /** A multicast VXLAN without `interface` leaves by the default route's interface. */
   readonly needsDefaultDevice: boolean;
+  /** Its packets to this host. Multicast has no source, and GRE no port. */
+  readonly arrival: { readonly source?: string; readonly destination: string; readonly port?: number };
 }
+
+/** What Linux takes for the port 0. */
+const VXLAN_PORT_DEFAULT = 8472;
 
 /** NAMEs of `tunnel.NAME.*`, sorted. */
 export const tunnelNames = (config: Readonly<Record<string, string>>): string[] =>
@@ -25,18 +30,23 @@ export function tunnelOf(get: (key: string) => string, network: string, name: st
   const [local, remote] = [key('local'), key('remote')];
   const ends = [...(local === '' ? [] : ['local', local]), ...(remote === '' ? [] : ['remote', remote])];
   const link = `${network}-${name}`;
+  const unicast = { source: remote, destination: local };
   // Users set keys one by one, so an incomplete tunnel is ignored.
   if (key('protocol') === 'gre') {
-    return local === '' || remote === '' ? undefined : { name: link, type: ['gretap', ...ends], needsDefaultDevice: false };
+    return local === '' || remote === ''
+      ? undefined
+      : { name: link, type: ['gretap', ...ends], needsDefaultDevice: false, arrival: unicast };
   }
   if (key('protocol') !== 'vxlan' || (remote !== '' && local === '')) return undefined;
   const numbers = ['id', key('id') || '1', ...ends];
-  const multicast = remote === '' ? ['group', key('group') || '239.0.0.1'] : [];
+  const group = key('group') || '239.0.0.1';
+  const multicast = remote === '' ? ['group', group] : [];
   const device = remote === '' && key('interface') !== '' ? ['dev', key('interface')] : [];
   return {
     name: link,
     type: ['vxlan', ...numbers, ...multicast, 'ttl', key('ttl') || '1', 'dstport', key('port') || '0', ...device],
     needsDefaultDevice: remote === '' && key('interface') === '',
+    arrival: { ...(remote === '' ? { destination: group } : unicast), port: Number(key('port')) || VXLAN_PORT_DEFAULT },
   };
 }
 

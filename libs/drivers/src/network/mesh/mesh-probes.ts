@@ -1,9 +1,9 @@
 /** Pings the other members through the tunnels. Their kernels answer, and ACLs let the members' own addresses pass. */
-import { networkInterfaces } from 'node:os';
 import { answeredEchoes, type Echo } from '../../host/network/echo.js';
-import { parseCidr } from '../addresses/ip-address.js';
-import { type ArrivingPacket, type BlockedPort, blockedPorts } from '../firewall/blocked-ports.js';
-import { familyOf, type MeshPlan } from './mesh-plan.js';
+import { type BlockedPort, blockedPorts } from '../other-firewalls/blocked-ports.js';
+import type { Flow } from '../other-firewalls/flow.js';
+import { memberFlows } from './mesh-flows.js';
+import type { MeshPlan } from './mesh-plan.js';
 
 /** What a member answers, from the worst to the best: nothing, only outside the tunnel, only small packets, all. */
 export const REACHES = ['none', 'underlay', 'small', 'full'] as const;
@@ -50,29 +50,16 @@ export async function probeMeshes(
   const inside = await answeredEchoes(sidecarPath, tunnelled, TUNNEL_MS);
   const silent = paths.filter(({ echoes }) => !inside.has(echoes.small) && !inside.has(echoes.full));
   const plain = silent.map(({ echoes }) => echoes.underlay);
-  const [outside, blocked] = await Promise.all([answeredEchoes(sidecarPath, plain, UNDERLAY_MS), blockedPorts(silent.flatMap(arrivalsOf))]);
+  const [outside, blocked] = await Promise.all([answeredEchoes(sidecarPath, plain, UNDERLAY_MS), blockedPorts(silent.flatMap(flowsOf))]);
   const reachOf = ({ echoes }: Path): Reach =>
     (['full', 'small', 'underlay'] as const).find((reach) => inside.has(echoes[reach]) || outside.has(echoes[reach])) ?? 'none';
   return new Map(
     plans.map((plan) => {
       const reaches = Object.fromEntries(paths.filter((path) => path.plan === plan).map((path) => [path.nodeId, reachOf(path)]));
-      const ports = silent.filter((path) => path.plan === plan).flatMap((path) => arrivalsOf(path).map(({ udpPort }) => udpPort));
+      const ports = silent.filter((path) => path.plan === plan).flatMap((path) => flowsOf(path).map((flow) => flow.ports?.first));
       return [plan, { reaches, blocked: blocked.filter(({ port }) => ports.includes(port)) }];
     }),
   );
 }
 
-/** The packets of a different member that this host's firewall must accept. */
-function arrivalsOf({ plan: { tunnel, own }, nodeId, echoes }: Path): ArrivingPacket[] {
-  if (tunnel === undefined) return [];
-  const isUnderlay = ({ address }: { readonly address: string }): boolean => address === own?.endpoint?.address;
-  const [iif = ''] = Object.entries(networkInterfaces()).find(([, addresses]) => addresses?.some(isUnderlay)) ?? [];
-  const { wireguard, port, remotes } = tunnel;
-  const inner = wireguard === undefined ? [] : arrival(wireguard.name, remotes.get(nodeId) ?? '', port);
-  return [...arrival(iif, echoes.underlay.address, wireguard?.port ?? port), ...inner];
-}
-
-function arrival(iif: string, source: string, udpPort: number): ArrivingPacket[] {
-  const subnet = parseCidr(`${source}/${familyOf(source) === 4 ? 32 : 128}`);
-  return subnet === undefined ? [] : [{ iif, oif: '', isReply: false, subnet, udpPort }];
-}
+const flowsOf = ({ plan: { tunnel }, nodeId }: Path): Flow[] => (tunnel === undefined ? [] : memberFlows(tunnel, nodeId));

@@ -6,7 +6,7 @@ import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { ownRules } from '../firewall/own-rules.js';
 import { withAddresses, withSubnets } from '../addresses/automatic-subnets.js';
 import { checkBridgeAddresses } from '../bridge/bridge-addresses.js';
-import { filterBridge, matchesBridges, unfilterBridge } from '../bridge/bridge-netfilter.js';
+import { filterBridge, matchesBridges, unfilterBridge } from '../firewall/bridge-netfilter.js';
 import { checkNetworkName } from '../bridge/bridge-rules.js';
 import { type HostOptions, ManagedBridges, ownerOf } from '../bridge/managed-bridges.js';
 import type { MeshAccess, MeshPort } from '../config/mesh-spec.js';

@@ -2,6 +2,7 @@ import { MESH_NETWORK_TYPE } from '@incus/api/networks/network-types.js';
 import type { NetworkType } from '../network-type.js';
 import { MESH_RULES, MESH_TEXTS } from './mesh-rules.js';
 import { MeshDriver } from './mesh.driver.js';
+import { meshFlows } from './mesh-flows.js';
 
 export const MESH: NetworkType = {
   ...MESH_NETWORK_TYPE,
@@ -26,6 +27,7 @@ export const MESH: NetworkType = {
     peering: false,
   },
   keys: { checks: MESH_RULES, texts: MESH_TEXTS },
+  flows: meshFlows,
   externalInterfaces: () => [],
   createDriver: (context) => new MeshDriver(context),
 };

@@ -28,6 +28,8 @@ export const OVN: NetworkType = {
     checks: { ...OVN_RULES, ...keysBelow('tunnel', OVN_TUNNEL_RULES) },
     texts: { ...OVN_TEXTS, ...keysBelow('tunnel', TUNNEL_TEXTS) },
   },
+  // Its traffic passes the host as that of its uplink. The tunnels between chassis are ovn-controller's.
+  flows: () => [],
   externalInterfaces: externalInterfaceNames,
   createDriver: ({ ovn, ...context }) => new OvnDriver({ ...context, ...ovn }),
 };

@@ -26,6 +26,7 @@ const parentType = (name: ParentNetworkType, label: string, summary: string): Ne
   guide: { label, summary, manual: 'networks/networks' },
   capabilities: CAPABILITIES,
   keys: { checks: PARENT_RULES[name], texts: PARENT_TEXTS[name] },
+  flows: () => [],
   externalInterfaces: (config) => [parentInterface(config)],
   createDriver: ({ networksDir }) => new ParentDriver(name, networksDir),
 });

@@ -1,23 +1,26 @@
 import { expect, test } from '@jest/globals';
-import { parseCidr } from '../addresses/ip-address.js';
-import { blockedPorts } from './blocked-ports.js';
+import { adviceFor } from './advice.js';
+import { blockedFlows } from './blocked-flows.js';
+import { onePort, tunnelFlows } from './flow.js';
+import { filteringTables, parseNftTable } from './nft-listing.js';
 
 const match = (left: object, right: unknown): object => ({ match: { op: '==', left, right } });
 const port = (right: unknown, protocol = 'udp'): object => match({ payload: { protocol, field: 'dport' } }, right);
 const from = (right: unknown): object => match({ payload: { protocol: 'ip', field: 'saddr' } }, right);
 
 /** For an input chain that drops all but what fulfils `accepted`. @param chains Its family, table and name, then other chains. */
-async function remedies(accepted: readonly object[], chains = 'inet own input'): Promise<string[]> {
+async function remedies(accepted: readonly object[], chains = 'inet own input'): Promise<readonly string[]> {
   const [family, table, name, ...others] = chains.split(' ');
   const listed = [
     { chain: { family, table, name, hook: 'input', type: 'filter', policy: 'drop' } },
     ...others.map((other) => ({ chain: { family, table, name: other } })),
     { rule: { family, table, chain: name, expr: [...accepted, { accept: null }] } },
   ];
-  const packets = ['192.0.2.7/32', '192.0.2.8/32']
-    .flatMap((text) => parseCidr(text) ?? [])
-    .map((subnet) => ({ iif: 'eth0', oif: '', isReply: false, subnet, udpPort: 4789 }));
-  return (await blockedPorts(packets, async () => listed)).flatMap(({ remedy }) => remedy);
+  const flows = ['192.0.2.7', '192.0.2.8'].flatMap((source) =>
+    tunnelFlows({ family: 4, state: 'untracked', protocol: 'udp', ports: onePort(4789), source, destination: '192.0.2.1' }),
+  );
+  const tables = filteringTables(listed).map((head) => parseNftTable(head, listed));
+  return adviceFor(await blockedFlows(flows, tables, { uplinks: { 4: { dev: 'eth0' }, 6: undefined }, addresses: [] }), '').commands;
 }
 
 test.each([

@@ -9,6 +9,12 @@ import { linkAttribute } from '../links/link-files.js';
 export const filtersBridges = async (family: IpFamily): Promise<boolean> =>
   (await readSysctl(`net/bridge/bridge-nf-call-ip${family === 4 ? '' : '6'}tables`)) === '1';
 
+/** The same for one interface. False unless it is a Linux bridge. */
+export async function filtersBridge(name: string, family: IpFamily): Promise<boolean> {
+  const own = await linkAttribute(name, `bridge/nf_call_ip${family === 4 ? '' : '6'}tables`);
+  return own === '1' || (own === '0' && (await filtersBridges(family)));
+}
+
 /** Makes the packets that this bridge forwards pass the host's firewall. Other bridges stay as they are. @throws Fault without br_netfilter */
 export async function filterBridge(name: string): Promise<void> {
   if ((await readSysctl('net/bridge/bridge-nf-call-iptables')) === undefined) {

@@ -1,0 +1,58 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { instanceKey } from '../../access/qualified-names.js';
+import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { relayAddresses } from '@incus/drivers/instance/proxies/proxies.js';
+import { Settings } from '../../config/settings.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { networkFinder } from '../../networks/core/network-devices.js';
+import { FirewallsReconciler } from '../../networks/reconcile/firewalls.reconciler.js';
+import { NetworksHere } from '../../networks/state/networks-here.js';
+import type { Need } from '../../networks/watches/blocked-traffic.js';
+import { StoreOf } from '../../store.port.js';
+import { devicesOfType } from '../core/device-selectors.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import { instanceNeed, type NetworkOf, type Nic, nicsOf } from './instance-flows.js';
+
+/** Tells the reconciler of other firewalls what the running instances of this member need. */
+@Injectable()
+export class InstanceNeeds {
+  constructor(
+    @Settings private readonly settings: Settings,
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(NetworksHere) private readonly networks: NetworksHere,
+    @Inject(FirewallsReconciler) private readonly firewalls: FirewallsReconciler,
+  ) {}
+
+  start(): Promise<void> {
+    this.runtime.onChange(() => this.firewalls.needsChanged());
+    return this.firewalls.start(() => this.all());
+  }
+
+  /** As it runs now, with its NICs. Undefined if it does not. */
+  running(id: number): { readonly instance: InstanceRecord; readonly nics: readonly Nic[] } | undefined {
+    const instance = this.runtime.isRunning(id) ? this.store.readNow((view) => findInstanceById(view, id)) : undefined;
+    return instance && { instance, nics: nicsOf(instance, this.networkOf()) };
+  }
+
+  async of(instance: InstanceRecord, nics: readonly Nic[]): Promise<Need> {
+    const hasProxies = devicesOfType(instance.expandedDevices, 'proxy').length > 0;
+    const relays = hasProxies ? await relayAddresses(this.settings.paths.run, instanceKey(instance.project, instance.name)) : [];
+    return instanceNeed(instance, nics, relays);
+  }
+
+  private networkOf(): NetworkOf {
+    return this.store.readNow((view) => networkFinder(view, this.networks.all));
+  }
+
+  private async all(): Promise<Need[]> {
+    const networkOf = this.networkOf();
+    const stored = this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id));
+    const needs: Need[] = [];
+    for (const instance of stored.filter(({ id }) => this.runtime.isRunning(id)).map((one) => this.runtime.asRun(one)))
+      needs.push(await this.of(instance, nicsOf(instance, networkOf)));
+    return needs.filter(({ flows }) => flows.length > 0);
+  }
+}
