@@ -26,7 +26,7 @@ scenario('containers under AppArmor and cgroup v2', { from: 'initialized', expec
     expect(await server.ok('ls /var/lib/incus/containers/one/')).not.toContain('apparmor');
   });
 
-  test('limits are applied or refused', async () => {
+  test('limits are applied, refused or reported', async () => {
     const swap = 'cat /sys/fs/cgroup/lxc.payload.two/memory.swap.max';
     expect(await server.ok(swap)).toBe('0');
     expect(await server.ok(`incus config set two limits.memory.swap=1MiB; ${swap}`)).toBe('1048576');

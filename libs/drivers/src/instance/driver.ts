@@ -88,6 +88,8 @@ export interface InstanceDriver<Spec extends InstanceSpec = InstanceSpec> {
   isFrozen(spec: InstanceRef): Promise<boolean>;
   /** Live figures; `status` and `disk` are filled in by the daemon. */
   state(spec: Spec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>>;
+  /** Why limits have no effect on this host, as sentences. Ask only for a running instance. */
+  ignoredLimits?(config: Readonly<Record<string, string>>): string[];
   /** Applies changed limits and added or removed devices to a running instance. */
   update(before: Spec, after: Spec, handle: InstanceHandle): Promise<void>;
   exec(spec: Spec, handle: InstanceHandle, request: ExecRequest): Promise<ExecSession>;

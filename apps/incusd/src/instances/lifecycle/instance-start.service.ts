@@ -37,6 +37,7 @@ export class InstanceStartService {
     const handle = await this.records.whileBooting(instance, () => this.guest.boot(caller, instance, prepared.spec, signal, options));
     await this.records.recordStart(caller, instance, options.event ?? 'instance-started', isBoot(options), prepared);
     this.problems.reportStart(instance, handle);
+    for (const text of handle.ignoredLimits ?? []) caller?.warn?.(text);
   }
 
   private async prepare(

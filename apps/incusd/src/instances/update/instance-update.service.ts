@@ -71,6 +71,7 @@ export class InstanceUpdateService {
       this.runtime.tellChange(id);
       await this.live.reattach(before, complete);
       await this.live.confirm(before, complete);
+      for (const text of this.live.newlyIgnored(before, complete)) caller.warn?.(text);
       const warning = await this.balloons.follow(before, complete);
       if (warning !== undefined) caller.warn?.(warning);
     };

@@ -81,6 +81,13 @@ export class LiveUpdate {
     await held.release(after);
   }
 
+  /** Why limits that a change has given a running instance have no effect. */
+  newlyIgnored(before: InstanceRecord, after: InstanceRecord): string[] {
+    const driver = this.runtime.isRunning(before.id) ? this.runtime.driver(before.type) : undefined;
+    const known = driver?.ignoredLimits?.(before.expandedConfig) ?? [];
+    return driver?.ignoredLimits?.(after.expandedConfig).filter((text) => !known.includes(text)) ?? [];
+  }
+
   /** Renders the devices of a running instance again, after something changed that they depend on: an ACL, or hardware of the host. */
   async refresh(id: number): Promise<void> {
     const current = this.store.readNow((view) => findInstanceById(view, id));

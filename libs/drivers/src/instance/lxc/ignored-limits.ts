@@ -1,6 +1,5 @@
 /** Limits that are valid, but cannot have an effect on this host. Missing cgroup controllers have warnings of their own. */
 import { parseCpuLimit, parseSwapLimit } from '@incus/api/instances/instance-limits.js';
-import { invalid } from '@incus/base/fault.js';
 import type { LimitHost } from './lxc-limits.js';
 
 type Config = Readonly<Record<string, string>>;
@@ -17,11 +16,4 @@ export function ignoredLimits(config: Config, { cgroups, onlineCpus }: Host): st
   if (cpu?.kind === 'set' && !cpu.cpus.some((one) => onlineCpus.includes(one)))
     found.push(`limits.cpu names no CPU of this host. Choose from ${onlineCpus.join(',')}`);
   return found;
-}
-
-/** For a change of a running container. @throws Fault `invalid` */
-export function refuseIgnoredLimits(before: Config, after: Config, host: Host): void {
-  const changed = Object.fromEntries(Object.entries(after).filter(([key, value]) => before[key] !== value));
-  const [reason] = ignoredLimits(changed, host);
-  if (reason !== undefined) throw invalid(reason);
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { CgroupController, CgroupVersion } from '../../host/kernel/cgroup.js';
-import { ignoredLimits, refuseIgnoredLimits } from './ignored-limits.js';
+import { ignoredLimits } from './ignored-limits.js';
 import { changedSettings, cgroupSettings, type LimitHost } from './lxc-limits.js';
 
 const GiB = 1024 ** 3;
@@ -92,13 +92,11 @@ describe('live changes', () => {
   test.each([
     ['limits.memory.swap.priority', '3'],
     ['limits.cpu', '8-9'],
-  ])('%s=%s without an effect is reported, and refused only as a change', (key, value) => {
+  ])('%s=%s without an effect is reported', (key, value) => {
     const small = { ...host('v2'), onlineCpus: [0, 1] };
     const config = { [key]: value };
     expect(ignoredLimits(config, small)).toEqual([expect.stringContaining(key)]);
     expect(ignoredLimits(config, { ...host('v1'), onlineCpus: [0, 8] })).toEqual([]);
-    expect(() => refuseIgnoredLimits({}, config, small)).toThrow(key);
-    expect(() => refuseIgnoredLimits(config, { ...config, 'user.a': '1' }, small)).not.toThrow();
   });
 
   test('a limit that is taken away is lifted, others stay', () => {

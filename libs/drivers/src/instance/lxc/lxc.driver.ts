@@ -30,7 +30,7 @@ import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { ContainerProfiles } from './apparmor/container-profiles.js';
-import { ignoredLimits, refuseIgnoredLimits } from './ignored-limits.js';
+import { ignoredLimits } from './ignored-limits.js';
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
 import { allDirs, allowDevices, givenCpus, groupsOf, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
@@ -326,10 +326,13 @@ export class LxcDriver
     return findGuest(connection, this.running.values());
   }
 
+  ignoredLimits(config: ContainerSpec['config']): string[] {
+    return ignoredLimits(config, this.host());
+  }
+
   async update(before: ContainerSpec, after: ContainerSpec): Promise<void> {
     const container = await this.require(after);
     const facts = this.host();
-    refuseIgnoredLimits(before.config, after.config, facts);
     await loadKernelModules(after.config['linux.kernel_modules'] ?? '');
     await requireFreeHostNames(after.nics, before.nics);
     if (after.nics.length > 0) requireOwnNetwork(applicationFilesOf(this.paths, after.key));
