@@ -13,6 +13,8 @@ export interface ScenarioOptions {
 const TIMEOUT_MS = 3_600_000;
 /** The ID of systemd's message "Failed with result". Unlike `systemctl --failed`, the journal also covers shutdowns and restarted units. */
 const UNIT_FAILED = 'd9b373ed55a64feb8242e02dbe79a49c';
+/** LXCFS can exit with status 1 at a shutdown. If it stays failed, `systemctl --failed` still shows it. */
+const LXCFS_STOPPED = "lxcfs.service: Failed with result 'exit-code'.";
 
 const obstacle =
   process.getuid?.() === 0 && process.arch === 'x64'
@@ -45,7 +47,8 @@ export function scenario(title: string, { from, expectedDenials = [] }: Scenario
     });
 
     test('no unit of the server has failed', async () => {
-      expect(await server.ok(`systemctl --failed --quiet; journalctl -q -o cat MESSAGE_ID=${UNIT_FAILED}`)).toBe('');
+      const failures = await server.ok(`systemctl --failed --quiet; journalctl -q -o cat MESSAGE_ID=${UNIT_FAILED}`);
+      expect(failures.replaceAll(LXCFS_STOPPED, '').trim()).toBe('');
     });
   });
 }

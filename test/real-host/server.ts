@@ -91,6 +91,8 @@ export class Server {
   /** Returns when systemd has started all units. Instances may still be starting. */
   async reboot(): Promise<void> {
     const before = await this.ok(BOOT_ID);
+    // Some of Debian's units allow 90 seconds, which a busy emulator exceeds.
+    await this.write('/etc/systemd/system/service.d/emulated.conf', '[Service]\nTimeoutStartSec=600\n');
     await this.ok('systemctl reboot');
     await this.untilUp(before);
   }
