@@ -147,7 +147,7 @@ export async function startFeatures(nest: INestApplication, handlers: Handlers):
   return { steps, log: nest.get<Log>(Log.token) };
 }
 
-/** systemd kills the daemon after a minute, of which the wait for clients may take half. */
+/** A stop should end within a minute, of which the wait for clients may take half. */
 const STOP_MS = 20_000;
 const LATE_STEP_MS = 500;
 

@@ -130,6 +130,7 @@ export class FirewallsReconciler {
     const { hasChanged, failures } = await this.kept.keep(isManaged ? needs : undefined, await this.judge.tables());
     // A firewall that was just loading its rules answers a moment later.
     if (failures.length > 0 && this.failures.length === 0) this.needsChanged();
+    for (const cause of failures) if (!this.failures.includes(cause)) this.log.warn({ cause }, 'could not change a different firewall');
     this.failures = failures;
     if (hasChanged) this.judge.forget();
     return this.judge.blocked(needs);
