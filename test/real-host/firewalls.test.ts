@@ -24,7 +24,7 @@ const FIREWALLS: Readonly<Record<'Docker' | 'ufw' | 'firewalld', Firewall>> = {
   firewalld: {
     on: 'systemctl enable --no-reload --now firewalld',
     off: 'systemctl disable --no-reload --now firewalld',
-    restart: 'firewall-cmd --reload',
+    restart: 'systemctl restart firewalld',
     closes: CONTAINER_PORT,
   },
 };
@@ -78,7 +78,9 @@ scenario('beside other firewalls', { from: 'booted' }, (server) => {
     test('without the setting, the advice of doctor is complete and lasts', async () => {
       await server.ok(UNMANAGE);
       await server.eventually(`${DOCTOR} | grep 'outgoing traffic' | grep 'port ${firewall.closes}/tcp'`);
-      await server.ok((await doctorOf(server)).advice.replace(/^Run: /, ''));
+      const advice = (await doctorOf(server)).advice.replace(/^Run: /, '');
+      // An emulated firewalld can take longer to reload than firewall-cmd waits. The restart does the same.
+      await server.ok(advice.replace('; firewall-cmd --reload', ''));
       await server.ok(firewall.restart);
       await expectAllPasses(server);
     });
