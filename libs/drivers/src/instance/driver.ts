@@ -30,8 +30,6 @@ export interface InstanceHandle {
   readonly isEmulated?: boolean;
   /** A VM that has just started with Secure Boot has no keys enrolled. */
   readonly lacksSecureBootKeys?: boolean;
-  /** Why limits of a container that has just started have no effect, as sentences. */
-  readonly ignoredLimits?: readonly string[];
 }
 
 /**

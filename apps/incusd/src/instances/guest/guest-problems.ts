@@ -17,6 +17,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { driverRef } from '../core/driver-ref.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
+import type { Caller } from '../../access/caller.js';
 
 /** Between two attempts to resume a VM whose storage failed, in milliseconds. */
 const RESUME_MS = 5_000;
@@ -118,11 +119,12 @@ export class GuestProblems {
   }
 
   /** Reports or resolves the warnings about how a guest was started. */
-  reportStart({ id, type }: InstanceRecord, handle: InstanceHandle): void {
+  reportStart(caller: Caller | undefined, { id, type, expandedConfig }: InstanceRecord, handle: InstanceHandle): void {
     const entity = { type: 'instance', id } as const;
     // A new QEMU has all disks.
     if (type === 'virtual-machine') this.warnings.resolve({ kind: 'diskReleased', entity });
-    const ignored = handle.ignoredLimits?.join('. ');
+    const ignored = this.runtime.driver(type).ignoredLimits?.(expandedConfig).join('. ');
+    if (ignored) caller?.warn?.(ignored);
     if (ignored === '') this.warnings.resolve({ kind: 'limitIgnored', entity });
     else if (ignored !== undefined) this.warnings.report({ kind: 'limitIgnored', entity, message: ignored });
     for (const { kind, flag, message } of START_WARNINGS) {

@@ -36,8 +36,7 @@ export class InstanceStartService {
     const { instance, prepared } = await this.prepare(given.id, leaseEpoch, options);
     const handle = await this.records.whileBooting(instance, () => this.guest.boot(caller, instance, prepared.spec, signal, options));
     await this.records.recordStart(caller, instance, options.event ?? 'instance-started', isBoot(options), prepared);
-    this.problems.reportStart(instance, handle);
-    for (const text of handle.ignoredLimits ?? []) caller?.warn?.(text);
+    this.problems.reportStart(caller, instance, handle);
   }
 
   private async prepare(

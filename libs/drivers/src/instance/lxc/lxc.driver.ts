@@ -200,7 +200,7 @@ export class LxcDriver
       for (const nic of spec.nics) await this.limitsOf(spec).set(nic, undefined);
       await this.proxies.follow(spec.key, record.init, spec.proxies);
       if (application !== undefined) await releaseApplication(own);
-      return { pid: container.record.init.pid, ignoredLimits: ignoredLimits(spec.config, facts) };
+      return { pid: container.record.init.pid };
     } catch (error) {
       await this.abandon(spec);
       throw await this.plainReason(spec, error);
