@@ -215,7 +215,7 @@ test("a container shares the host's network, except in a restricted project", as
 
 test('a launch says that no DHCP server has answered, unless the NIC needs none', () => {
   ours('network', 'create', 'silent', 'ipv4.address=10.141.99.1/24', 'ipv4.dhcp=false', 'ipv6.address=none', 'raw.dnsmasq=no-resolv');
-  const stderr = expect.stringContaining('Instance "lonely" gets no IPv4 address by DHCP. No DHCP server has answered');
-  expect(launch('lonely', {}, { eth0: nic('silent') })).toMatchObject({ status: 0, stderr });
-  launched('static', {}, { eth0: nic('silent', { 'ipv4.address': '10.141.99.5/24' }) });
+  const stderr = expect.stringContaining('Instance "unanswered" gets no IPv4 address by DHCP. No DHCP server has answered');
+  expect(launch('unanswered', {}, { eth0: nic('silent') })).toMatchObject({ status: 0, stderr });
+  launched('preset', {}, { eth0: nic('silent', { 'ipv4.address': '10.141.99.5/24' }) });
 });
