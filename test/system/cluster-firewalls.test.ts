@@ -25,7 +25,9 @@ beforeAll(async () => {
   server.host.ok('ufw allow 8443,18443/tcp');
   await server.host.turnOn('ufw');
   await server.neighbour.turnOn('firewalld');
-  server.neighbour.ok('firewall-cmd --add-port=8443/tcp --add-port=18443/tcp; firewall-cmd --permanent --add-port=8443/tcp --add-port=18443/tcp');
+  server.neighbour.ok(
+    'firewall-cmd --add-port=8443/tcp --add-port=18443/tcp; firewall-cmd --permanent --add-port=8443/tcp --add-port=18443/tcp',
+  );
   server.incus(`config set core.https_address=${SERVER}:8443`);
   server.incus('cluster enable one');
   const token = server.daemon.ok(['cluster', 'add', 'two', '--quiet'], { client: 'ours' }).trim();
