@@ -16,14 +16,14 @@ function silentDaemon(): DaemonPlace {
 
 test('an interrupt ends the wait for a daemon', async () => {
   const cancel = new AbortController();
-  const started = startDaemon(silentDaemon(), '/dev/null', { interrupted: cancel.signal, advice: 'Open the port' });
+  const started = startDaemon(silentDaemon(), join(folder, 'out'), { interrupted: cancel.signal, advice: 'Open the port' });
   await until(() => existsSync(join(folder, 'runs')), 60_000, 'The daemon did not start');
   cancel.abort(new Error('interrupted'));
   await expect(started).rejects.toThrow(/^interrupted$/);
 });
 
 test('a daemon that does not become ready is reported with what to check', async () => {
-  const started = startDaemon(silentDaemon(), '/dev/null', { advice: 'Open the port', timeoutMs: 1 });
+  const started = startDaemon(silentDaemon(), join(folder, 'out'), { advice: 'Open the port', timeoutMs: 1 });
   await expect(started).rejects.toThrow(/did not become ready: .*Open the port/);
   await until(() => existsSync(join(folder, 'runs')), 60_000, 'The daemon did not start');
 });

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { PATIENCE, Replicas } from '../../../../test/fixtures/replicas.js';
 import type { Store } from './store.js';
+import { inVirtualTime } from '../../../../test/fixtures/virtual-time.js';
 
 let replicas: Replicas;
 let one: Store;
@@ -25,7 +26,9 @@ const leaveAlone = (): void => {
   replicas.group.cutOff('three');
 };
 
-test('many changes of one row are refused in the time of one, each for the same reason', async () => {
+const timedTest = (title: string, work: () => Promise<void>): void => test(title, () => inVirtualTime(work));
+
+timedTest('many changes of one row are refused in the time of one, each for the same reason', async () => {
   await replicas.enroll(['alpha', 'beta', 'gamma']);
   await append(one, '.');
   leaveAlone();
@@ -41,7 +44,7 @@ test('many changes of one row are refused in the time of one, each for the same 
   expect(await one.read((view) => view.get("SELECT value FROM config WHERE key = 'user.n'"))).toEqual({ value: '.' });
 });
 
-test('only what may be in the log has an unknown outcome; those behind it are refused in the same time', async () => {
+timedTest('only what may be in the log has an unknown outcome; those behind it are refused in the same time', async () => {
   // As on a leader that does not know yet that it is alone.
   let proposals = 0;
   replicas.group.planProposals(() => (proposals++ === 0 ? { times: 0 } : { fate: 'refused' }));
@@ -54,7 +57,7 @@ test('only what may be in the log has an unknown outcome; those behind it are re
   expect(changes).toMatchObject(['unknown-outcome', 'unavailable', 'unavailable'].map((kind) => ({ reason: { kind } })));
 });
 
-test('who waits long because many change one row does not fail when the majority is away for a moment', async () => {
+timedTest('who waits long because many change one row does not fail when the majority is away for a moment', async () => {
   // Goal: the limit is on the time without a majority, not on that in the queue.
   // Method: the queue takes three times as long as the limit; in its last third nobody else is there for a quarter of it.
   const count = 30;

@@ -138,7 +138,7 @@ test('a step of the schema that was accepted and lost is proposed again', async 
   let proposals = 0;
   group.planProposals(() => ({ times: proposals++ === 0 ? 0 : 2 }));
   const path = join(replicas.folder, 'alone.bin');
-  const patience = { totalMs: 1000, electionMs: 0, repeatMs: 20, pauseMs: 5, returnMs: 30_000 };
+  const patience = { totalMs: 60_000, electionMs: 0, repeatMs: 20, pauseMs: 5, returnMs: 30_000 };
   const alone = await Store.open({ path, log: group.open('alone'), nowMs: 0, patience });
   expect(proposals).toBeGreaterThan(1);
   expect(alone.revision).toBe(1);

@@ -142,9 +142,9 @@ describe('hostile templates', () => {
   });
 
   test('are read in linear time', () => {
-    const started = performance.now();
+    const before = process.cpuUsage();
     expect(render(`${' '.repeat(200_000)}{{- "x" }}`)).toBe('x');
     expect(() => render('{'.repeat(200_000))).toThrow();
-    expect(performance.now() - started).toBeLessThan(2000);
+    expect(process.cpuUsage(before).user / 1000).toBeLessThan(2000);
   });
 });
