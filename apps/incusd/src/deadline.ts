@@ -3,7 +3,7 @@ import { clock } from './clock.js';
 /** The result of `work`, or undefined if it takes longer. The work itself continues. */
 export async function within<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), ms)));
+  const late = new Promise<undefined>((resolve) => (timer = clock.after(ms, () => resolve(undefined))));
   try {
     return await Promise.race([work, late]);
   } finally {
