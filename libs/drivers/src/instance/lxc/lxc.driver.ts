@@ -4,36 +4,34 @@ import { access, constants, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { kernelLimits } from '@incus/api/instances/instance-limits.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
-import { controllerDir, joinableGroups, removeGroup, writeGroup } from '../../host/kernel/cgroup.js';
-import { ifPresent, isPresent } from '../../host/files/if-present.js';
-import { isRunning, signalProcess } from '../../host/kernel/detached.js';
+import { controllerDir, joinableGroups, writeGroup } from '../../host/kernel/cgroup.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { isRunning } from '../../host/kernel/detached.js';
 import { idmappedMountsAdvice, withoutIdmappedMounts } from '../../host/disks/idmapped-mounts.js';
 import { loadKernelModules } from '../../host/kernel/kernel.js';
-import { cpusOfNodes } from '../../host/resources/numa-nodes.js';
 import { oomPriorityOf } from '../../host/programs/oom-score.js';
 import { run } from '../../host/programs/process.js';
 import { removeSmallFolder } from '../../host/files/small-folder.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
-import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef, StopTarget } from '../driver.js';
+import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef } from '../driver.js';
 import type { ApplicationRecords, Output, OutputRange } from '../capabilities/application-records.js';
 import type { Guest, GuestRecognizing } from '../capabilities/guest-connections.js';
-import { hostTimes, type InstanceFigures, type MeasuredInstance, type Measuring } from '../capabilities/measuring.js';
+import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
 import type { UsageReader } from '../capabilities/usage-reading.js';
-import { PhysicalDevices, type UsageReading } from '../../host/usage/usage-counters.js';
+import type { UsageReading } from '../../host/usage/usage-counters.js';
 import type { RawConfigChecking } from '../capabilities/raw-config.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { ContainerProfiles } from './apparmor/container-profiles.js';
 import { ignoredLimits } from './ignored-limits.js';
-import { assignCpus, formatCpuset } from './cpu-assignment.js';
+import { formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
-import { allDirs, allowDevices, givenCpus, groupsOf, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
+import { allowDevices, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
 import { isFrozen, killInit, setFrozen } from './lxc-freezer.js';
 import { setOomPriority } from './oom-priority.js';
 import { OwnLxcfs } from './own-lxcfs.js';
@@ -46,7 +44,7 @@ import { OutputLog } from './output-log.js';
 import { HookSocket } from './hook-socket.js';
 import { delegateDatasets } from './delegated-datasets.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
-import { findGuest, namespaceOf } from './lxc-guests.js';
+import { findGuest } from './lxc-guests.js';
 import { attachConsole } from './lxc-console.js';
 import { LiveDevices } from './lxc-devices.js';
 import { Proxies } from '../proxies/proxies.js';
@@ -56,7 +54,6 @@ import { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
 import { MadeSources } from './made-sources.js';
 import { checkImageRequirements } from './image-requirements.js';
-import { InterceptionSupervisor } from './interception-supervisor.js';
 import { execInside } from './lxc-exec.js';
 import { serveFiles } from './lxc-files.js';
 import { connectInside } from './lxc-ports.js';
@@ -64,19 +61,16 @@ import type { PortTarget } from '../port-target.js';
 import { findLxcfs, LXC_FEATURES, lookAtHost, lxcVersion, type HostFacts } from './lxc-host.js';
 import { changedSettings } from './lxc-limits.js';
 import { filesOf, startContainer, startErrors, type LxcPaths } from './lxc-start.js';
-import { figuresOf, filesystemsOf, measuredFiles, readHostFigures } from './lxc-figures.js';
-import { cpuState, figureFiles, memoryState, networkState, processCount, startedAt } from './lxc-state.js';
-import { cgroupUsage, containerTraffic } from './lxc-usage.js';
 import { requireFreeHostNames } from '../nics/host-names.js';
 import { NicHostSide } from '../nics/nic-host-side.js';
-import { hasOtherEnd } from '../nics/nic-traffic.js';
-import { readRunRecord, type RunRecord } from '../run-record.js';
-import type { Helper, RunningContainer } from './running-container.js';
+import { readRunRecord } from '../run-record.js';
+import type { Helper } from './running-container.js';
 import { mappedRootOf, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
-import { DhcpClient } from './dhcp-client.js';
 import { applicationHaltSignal, prepareApplication, releaseApplication } from './application-start.js';
+import { ContainerMeter } from './container-meter.js';
+import { notRunning, RunningContainers } from './running-containers.js';
 
 /** Time for a killed container's processes to go and its monitor to clean up, in milliseconds. Usually under 30. */
 const KILL_WAIT_MS = 30_000;
@@ -94,9 +88,9 @@ export class LxcDriver
   readonly type = 'container';
   private facts: HostFacts | undefined;
   private events: DriverEvents | undefined;
-  private readonly running = new Map<string, RunningContainer>();
+  private readonly running: RunningContainers;
+  private readonly meter: ContainerMeter;
   private readonly fileServers = new Set<Helper>();
-  private readonly physical = new PhysicalDevices();
   private readonly agent: SidecarAgent;
   private readonly hooks: HookSocket;
   private readonly proxies: Proxies;
@@ -105,10 +99,13 @@ export class LxcDriver
 
   constructor(private readonly paths: LxcPaths) {
     this.agent = new SidecarAgent(paths.sidecarPath);
+    const host = (): HostFacts => this.host();
+    this.running = new RunningContainers(paths, this.agent, host, (ref, target) => this.events?.stopped(ref, target));
+    this.meter = new ContainerMeter(this.running, this.agent, host);
     this.proxies = new Proxies(paths, (process) => new Promise((resolve) => this.agent.watch(process, resolve)));
     this.sources = new MadeSources(paths.devicesDir, paths.sidecarPath);
     this.profiles = new ContainerProfiles(paths);
-    this.hooks = new HookSocket(paths.runDir, (key, target) => this.onStopping(key, target));
+    this.hooks = new HookSocket(paths.runDir, (key, target) => this.running.onStopping(key, target));
   }
 
   async probe(): Promise<DriverProbe> {
@@ -134,7 +131,7 @@ export class LxcDriver
   async close(): Promise<void> {
     this.events = undefined;
     for (const server of this.fileServers) server.kill('SIGKILL');
-    for (const { interception, dhcp } of this.running.values()) {
+    for (const { interception, dhcp } of this.running.watched.values()) {
       interception?.close();
       dhcp?.close();
     }
@@ -159,13 +156,13 @@ export class LxcDriver
   async start(spec: ContainerSpec, signal: AbortSignal): Promise<InstanceHandle> {
     // lxcfs may have started or died since the last check.
     const facts = { ...this.host(), lxcfs: await findLxcfs() };
-    if ((await this.find(spec)) !== undefined) throw conflict('The instance is already running');
+    if ((await this.running.find(spec)) !== undefined) throw conflict('The instance is already running');
     checkImageRequirements(spec, facts.cgroups.kind);
     await loadKernelModules(spec.config['linux.kernel_modules'] ?? '');
     await requireFreeHostNames(spec.nics);
     const sharedNetwork = await sharedNetworkOf(spec, this.paths, async (key) => (await readRunRecord(this.paths.runDir, key))?.init);
     try {
-      const cpus = this.chooseCpus(spec);
+      const cpus = this.running.chooseCpus(spec);
       const confined = { ...facts, ...(await this.profiles.load(spec)) };
       await this.hostSide(spec).prepare(spec.nics);
       // Before LXC creates the interfaces: the container has its network even if the daemon dies during the start.
@@ -192,7 +189,7 @@ export class LxcDriver
       if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
       requireOwnerRuns(sharedNetwork);
       await delegateDatasets(filesOf(this.paths, spec.key).datasets, record.init.pid, spec.datasets);
-      const container = this.adopt(spec, record);
+      const container = this.running.adopt(spec, record);
       await container.interception?.ensure();
       if (oomPriorityOf(spec.config) !== 0) await setOomPriority(facts.cgroups, container, oomPriorityOf(spec.config));
       for (const mount of sources) await this.sources.mounted(mount);
@@ -217,13 +214,13 @@ export class LxcDriver
   }
 
   async recover(ref: InstanceRef): Promise<InstanceHandle | undefined> {
-    const container = await this.find(ref);
+    const container = await this.running.find(ref);
     if (container !== undefined) container.id = ref.id;
     return container === undefined ? undefined : { pid: container.record.init.pid };
   }
 
   async requestShutdown(spec: ContainerSpec): Promise<void> {
-    const container = await this.find(spec);
+    const container = await this.running.find(spec);
     if (container === undefined) throw notRunning();
     const { init } = container.record;
     try {
@@ -239,7 +236,7 @@ export class LxcDriver
   }
 
   async kill(spec: ContainerSpec): Promise<void> {
-    const container = await this.find(spec);
+    const container = await this.running.find(spec);
     if (container === undefined) return;
     const pids = controllerDir(this.host().cgroups, container.groups, 'pids');
     // A fork bomb must not outrun the kill.
@@ -250,7 +247,7 @@ export class LxcDriver
   }
 
   async release({ key }: InstanceRef): Promise<void> {
-    if (this.running.has(key)) throw new Fault('internal', 'The instance is still running');
+    if (this.running.watched.has(key)) throw new Fault('internal', 'The instance is still running');
     await this.removeHostSide({ key });
   }
 
@@ -261,69 +258,33 @@ export class LxcDriver
   }
 
   async freeze(spec: ContainerSpec): Promise<void> {
-    await setFrozen(this.host().cgroups, await this.require(spec), true);
+    await setFrozen(this.host().cgroups, await this.running.require(spec), true);
   }
 
   async unfreeze(spec: ContainerSpec): Promise<void> {
-    await setFrozen(this.host().cgroups, await this.require(spec), false);
+    await setFrozen(this.host().cgroups, await this.running.require(spec), false);
   }
 
   async isFrozen(ref: InstanceRef): Promise<boolean> {
-    const container = await this.find(ref);
+    const container = await this.running.find(ref);
     if (container === undefined) return false;
     return isFrozen(this.host().cgroups, container);
   }
 
-  async state(spec: ContainerSpec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>> {
-    const { cgroups, memoryBytes, onlineCpus, bootedAtMs } = this.host();
-    const { record, groups } = await this.require(spec);
-    const paths = figureFiles(cgroups, groups);
-    const look = await this.agent.look(record.init, [...paths.values()]);
-    const contents = new Map([...paths.keys()].map((file, index) => [file, look?.files[index]?.trim()]));
-    const figures = (file: string): string | undefined => contents.get(file);
-    return {
-      memory: memoryState(figures, memoryBytes),
-      network: networkState(look?.interfaces ?? {}, spec.nics, new Map()),
-      pid: handle.pid,
-      processes: processCount(figures),
-      cpu: cpuState(figures, onlineCpus.length),
-      started_at: startedAt(record.init.startTicks, bootedAtMs),
-      os_info: null,
-    };
+  state(spec: ContainerSpec, handle: InstanceHandle): ReturnType<ContainerMeter['state']> {
+    return this.meter.state(spec, handle);
   }
 
-  /** Sends one request to the agent for each container, and reads the host's files once. */
-  async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
-    const { cgroups, memoryBytes, onlineCpus, bootedAtMs } = this.host();
-    const host = await readHostFigures(memoryBytes, onlineCpus.length);
-    const measured = await Promise.all(
-      instances.map(async (instance): Promise<[number, InstanceFigures] | undefined> => {
-        const container = await this.find(instance.spec);
-        if (container === undefined) return undefined;
-        const paths = measuredFiles(cgroups, container.groups);
-        const look = await this.agent.look(container.record.init, [...paths.values()]);
-        if (look === undefined) return undefined;
-        const contents = new Map([...paths.keys()].map((file, index) => [file, look.files[index]?.trim()]));
-        const figures = figuresOf((file) => contents.get(file), look.interfaces, host);
-        const times = hostTimes(startedAt(container.record.init.startTicks, bootedAtMs));
-        return [instance.spec.id, { ...figures, ...times, filesystems: await filesystemsOf(instance, host) }];
-      }),
-    );
-    return new Map(measured.filter((entry) => entry !== undefined));
+  measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
+    return this.meter.measure(instances);
   }
 
-  async readUsage({ key, nics }: ContainerSpec): Promise<UsageReading | undefined> {
-    const container = this.running.get(key);
-    if (container === undefined) return undefined;
-    const { record, groups } = container;
-    const reading = { ...cgroupUsage(this.host().cgroups, groups, this.physical), ...containerTraffic(record.init.pid, nics) };
-    // Only these NICs are read through the process ID, which a different process may have by now.
-    const isOwn = nics.every(({ kind }) => hasOtherEnd(kind)) || isRunning(record.init);
-    return isOwn ? reading : undefined;
+  readUsage(spec: ContainerSpec): Promise<UsageReading | undefined> {
+    return this.meter.readUsage(spec);
   }
 
   guestOf(connection: Socket): Guest | undefined {
-    return findGuest(connection, this.running.values());
+    return findGuest(connection, this.running.watched.values());
   }
 
   ignoredLimits(config: ContainerSpec['config']): string[] {
@@ -331,7 +292,7 @@ export class LxcDriver
   }
 
   async update(before: ContainerSpec, after: ContainerSpec): Promise<void> {
-    const container = await this.require(after);
+    const container = await this.running.require(after);
     const facts = this.host();
     await loadKernelModules(after.config['linux.kernel_modules'] ?? '');
     await requireFreeHostNames(after.nics, before.nics);
@@ -378,13 +339,13 @@ export class LxcDriver
         await setOomPriority(facts.cgroups, container, oomPriorityOf(after.config));
       }
       const isPinned = ['limits.cpu', 'limits.cpu.nodes'].every((key) => before.config[key] === after.config[key]);
-      if (!isPinned) await this.pin(container, after);
+      if (!isPinned) await this.running.pin(container, after);
       await hostSide.record(after.nics);
     });
   }
 
   async exec(spec: ContainerSpec, _handle: InstanceHandle, request: ExecRequest): Promise<ExecSession> {
-    const { record, groups, interception } = await this.require(spec);
+    const { record, groups, interception } = await this.running.require(spec);
     await interception?.ensure();
     const { filterCache } = filesOf(this.paths, spec.key);
     const place = {
@@ -404,7 +365,7 @@ export class LxcDriver
   }
 
   async openConsole(spec: ContainerSpec, size: { readonly width: number; readonly height: number }): Promise<ConsoleSession> {
-    await this.require(spec);
+    await this.running.require(spec);
     return attachConsole(this.paths, spec.key, size);
   }
 
@@ -423,7 +384,7 @@ export class LxcDriver
   }
 
   rotateOutput(onFailure: (key: string, error: unknown) => void): void {
-    for (const container of this.running.values()) {
+    for (const container of this.running.watched.values()) {
       try {
         const output = this.outputOf(container);
         if (output.exists) output.collect();
@@ -439,14 +400,14 @@ export class LxcDriver
   }
 
   async openFiles(spec: ContainerSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
-    const found = handle === undefined ? undefined : await this.find(spec);
+    const found = handle === undefined ? undefined : await this.running.find(spec);
     // If the container has just stopped, its files on disk are served.
     const container = found !== undefined && isRunning(found.record.init) ? found : undefined;
     return serveFiles({ sidecarPath: this.paths.sidecarPath, cgroups: this.host().cgroups }, container, spec.rootfsPath, this.fileServers);
   }
 
   async connectPort(spec: ContainerSpec, target: PortTarget, signal: AbortSignal): Promise<Duplex> {
-    return connectInside(this.paths.sidecarPath, await this.require(spec), target, signal);
+    return connectInside(this.paths.sidecarPath, await this.running.require(spec), target, signal);
   }
 
   async logFiles({ key }: InstanceRef): Promise<ReadonlyMap<string, string>> {
@@ -468,99 +429,9 @@ export class LxcDriver
     return this.facts;
   }
 
-  /** The running container, also one that an earlier daemon started. */
-  private async find(ref: InstanceRef): Promise<RunningContainer | undefined> {
-    const known = this.running.get(ref.key);
-    if (known !== undefined) return known;
-    const record = await readRunRecord(this.paths.runDir, ref.key);
-    if (record === undefined || !isRunning(record.monitor)) return undefined;
-    return this.adopt(ref, record);
-  }
-
-  private async require(ref: InstanceRef): Promise<RunningContainer> {
-    const container = await this.find(ref);
-    if (container === undefined || !isRunning(container.record.init)) throw notRunning();
-    return container;
-  }
-
-  /** Starts watching a container, so that its stop is reported. */
-  private adopt(ref: InstanceRef, record: RunRecord): RunningContainer {
-    const groups = groupsOf(this.host().cgroups, record.init);
-    const monitorGroups = groupsOf(this.host().cgroups, record.monitor);
-    const cpus = givenCpus(this.host(), groups);
-    const known = this.running.get(ref.key);
-    if (known !== undefined) return known;
-    let settle = (): void => undefined;
-    const ended = new Promise<void>((resolve) => (settle = resolve));
-    const container: RunningContainer = {
-      id: ref.id,
-      key: ref.key,
-      record,
-      pidNamespace: namespaceOf(record.init),
-      groups,
-      monitorGroups,
-      target: undefined,
-      cpus,
-      helpers: new Set(),
-      interception: InterceptionSupervisor.of(filesOf(this.paths, ref.key), record, joinableGroups(groups), this.agent),
-      dhcp: DhcpClient.of(this.paths.sidecarPath, applicationFilesOf(this.paths, ref.key), record.init, this.agent),
-      silent: false,
-      ended,
-    };
-    this.running.set(ref.key, container);
-    container.interception?.keepRunning();
-    container.dhcp?.keepRunning();
-    this.agent.watch(record.monitor, () => void this.onMonitorGone(container).finally(settle));
-    return container;
-  }
-
-  private onStopping(key: string, target: StopTarget): void {
-    const container = this.running.get(key);
-    if (container !== undefined) container.target = target;
-  }
-
-  private async onMonitorGone(container: RunningContainer): Promise<void> {
-    for (const helper of container.helpers) helper.kill('SIGKILL');
-    container.dhcp?.close();
-    await this.cleanUpAfterMonitor(container);
-    if (this.running.get(container.key) === container) this.running.delete(container.key);
-    // The end must be reported in any case. In doubt it counts as fenced, which leaves the decision to the cluster.
-    const isFenced = await isPresent(join(this.paths.runDir, container.key, 'fenced')).catch(() => true);
-    if (!container.silent)
-      this.events?.stopped({ key: container.key, id: container.id }, isFenced ? 'fenced' : (container.target ?? 'stop'));
-  }
-
-  /** Cleans up after a monitor that was killed, or whose start failed. After a normal stop there is nothing to do. */
-  private async cleanUpAfterMonitor({ record, groups, monitorGroups, target, interception }: RunningContainer): Promise<void> {
-    if (target === undefined) {
-      signalProcess(record.init, 'SIGKILL');
-      await new Promise<void>((resolve) => this.agent.watch(record.init, resolve));
-    }
-    await interception?.ended();
-    // Only groups LXC made for this container: a path would be the host's own if a process had never been moved.
-    const dirs = [...allDirs(groups), ...allDirs(monitorGroups)].filter((dir) => /\/lxc\.(payload|monitor)\./.test(dir));
-    // A cgroup that cannot be removed blocks nothing: LXC uses a different name at the next start.
-    await Promise.all(dirs.map((dir) => removeGroup(dir).catch(() => false)));
-  }
-
-  private chooseCpus({ key, config }: Pick<ContainerSpec, 'key' | 'config'>): readonly number[] | undefined {
-    const others = [...this.running.values()].filter((container) => container.key !== key);
-    const taken = others.flatMap(({ cpus }) => (cpus === undefined ? [] : [cpus]));
-    const { onlineCpus, numaNodes } = this.host();
-    return assignCpus(config['limits.cpu'], onlineCpus, taken, cpusOfNodes(config['limits.cpu.nodes'], numaNodes, taken));
-  }
-
-  private async pin(container: RunningContainer, spec: ContainerSpec): Promise<void> {
-    const { cgroups, onlineCpus } = this.host();
-    const dir = controllerDir(cgroups, container.groups, 'cpuset');
-    if (dir === undefined) return;
-    container.cpus = this.chooseCpus(spec);
-    await writeGroup(dir, 'cpuset.cpus', formatCpuset(container.cpus ?? onlineCpus));
-  }
-
   /** Removes everything that a failed or aborted start has created. */
   private async abandon(spec: ContainerSpec): Promise<void> {
-    const container = await this.find(spec);
+    const container = await this.running.find(spec);
     if (container === undefined) {
       // A start that hung may have come as far as a monitor without a record; mostly there is nothing to stop.
       await run(['lxc-stop', '-P', this.paths.lxcPath, '-n', spec.key, '--kill', '--nolock'], { timeoutMs: KILL_WAIT_MS });
@@ -604,6 +475,3 @@ export class LxcDriver
 
 /** Synchronous, because an instance has few files. @throws any error except ENOENT */
 const isThere = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
-
-/** The message is that of Incus. */
-const notRunning = (cause?: unknown): Fault => new Fault('invalid', 'Instance is not running', {}, { cause });
