@@ -1,10 +1,10 @@
 import { quote } from '@incus/api/values/go-text.js';
 import { PORT_OPENERS } from '@incus/drivers/network/other-firewalls/blocked-ports.js';
-import { familyOf } from '@incus/drivers/network/mesh/mesh-plan.js';
 import { type Reach, REACHES } from '@incus/drivers/network/mesh/mesh-probes.js';
 import { link } from '../../access/caller.js';
 import type { MeshFacts } from '../../member/member-facts.js';
 import { type Check, type Finding, incus, named, onHost, READ_LOG } from './check.js';
+import { familyOf } from '@incus/drivers/network/addresses/ip-address.js';
 
 /** One network, as one member has it. */
 type End = MeshFacts & { readonly member: string };

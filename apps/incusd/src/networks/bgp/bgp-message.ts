@@ -1,4 +1,4 @@
-import { networkOf, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { familyOf, networkOf, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 
 /**
  * Encodes and decodes BGP messages (RFC 4271), with IPv6 (RFC 4760), four-byte AS numbers (RFC 6793) and graceful restart (RFC 4724). No
@@ -185,7 +185,7 @@ export function encodeAnnouncement({ prefix, nextHop }: Route, path: PathOptions
   // A link-local next hop follows the global one. Without a global one, routers expect it in both places.
   const hop = Buffer.concat((nextHop.startsWith('fe80:') ? [nextHop, nextHop] : [nextHop]).map(addressBytes));
   const reach = Buffer.concat([
-    u16(familyNumber(prefix.includes(':') ? 6 : 4)),
+    u16(familyNumber(familyOf(prefix))),
     Buffer.from([UNICAST, hop.length]),
     hop,
     Buffer.from([0]),

@@ -16,6 +16,7 @@ import {
   type Route,
   refuse,
 } from './bgp-message.js';
+import { familyOf } from '@incus/drivers/network/addresses/ip-address.js';
 
 export interface SessionOptions {
   readonly asn: number;
@@ -83,9 +84,7 @@ export class BgpSession {
   announce(routes: readonly Route[]): void {
     if (this.state !== 'established') return;
     const families = new Set(this.peer?.families ?? []);
-    const wanted = new Map(
-      routes.filter(({ prefix }) => families.has(prefix.includes(':') ? 6 : 4)).map(({ prefix, nextHop }) => [prefix, nextHop]),
-    );
+    const wanted = new Map(routes.filter(({ prefix }) => families.has(familyOf(prefix))).map(({ prefix, nextHop }) => [prefix, nextHop]));
     for (const prefix of this.announced.keys()) if (!wanted.has(prefix)) this.send(encodeWithdrawal(prefix));
     const isInside = this.options.asn === this.options.peerAsn;
     const path = { asn: isInside ? undefined : this.options.asn, hasLongNumbers: this.peer?.hasLongNumbers === true };

@@ -6,6 +6,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { type Report, WarningsService } from '../../warnings/warnings.service.js';
 import { blockedText, type Judged, type Need } from './blocked-traffic.js';
+import { familyOf } from '@incus/drivers/network/addresses/ip-address.js';
 
 /** Warns when the host's firewall blocks instances: another program's rules drop their traffic, or bridge netfilter is off. */
 @Injectable()
@@ -39,7 +40,7 @@ export class FirewallWarnings {
   /** Warns if instances cannot reach the forwards of their own bridge: that needs bridged packets to pass the firewall. */
   async checkForwards({ id, forwards = [] }: NetworkSpec): Promise<void> {
     const entity = { type: 'network', id } as const;
-    const families = new Set(forwards.map(({ listenAddress }) => (listenAddress.includes(':') ? 6 : 4)));
+    const families = new Set(forwards.map(({ listenAddress }) => familyOf(listenAddress)));
     const missing: string[] = [];
     for (const family of families) if (!(await filtersBridges(family))) missing.push(`IPv${family}`);
     if (missing.length === 0) return this.warnings.resolve({ kind: 'bridgeNetfilterNotEnabled', entity });

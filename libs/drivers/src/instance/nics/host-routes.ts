@@ -4,7 +4,8 @@ import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch, ipDelete, ipShow } from '../../host/network/ip.js';
 import type { NicSpec } from '../spec/nic.js';
 import { LINGER_MS, POLL_MS } from './host-names.js';
-import { familyOf, single } from './routed-addresses.js';
+import { single } from './routed-addresses.js';
+import { familyOf } from '../../network/addresses/ip-address.js';
 
 /** Routes of the host to instances. A NIC neither replaces nor deletes a route that the operator or another instance has added. */
 

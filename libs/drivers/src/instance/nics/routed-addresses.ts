@@ -5,10 +5,9 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch, ipDelete, ipShow } from '../../host/network/ip.js';
 import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
-import { contains, networkOf, parseCidr, parseIp } from '../../network/addresses/ip-address.js';
+import { familyOf, contains, networkOf, parseCidr, parseIp } from '../../network/addresses/ip-address.js';
 import type { NicSpec, RoutedAddresses } from '../spec/nic.js';
 
-export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);
 /** Adds the prefix length of a single host to an address that has none. */
 export const single = (address: string): string => (address.includes('/') ? address : `${address}/${familyOf(address) === 4 ? 32 : 128}`);
 

@@ -26,6 +26,9 @@ function fromBytes({ family, bytes }: parse.IpAddress): IpAddress {
   return { family, value: family === 4 ? BigInt(SCRATCH.getUint32(0)) : (SCRATCH.getBigUint64(0) << 64n) | SCRATCH.getBigUint64(8) };
 }
 
+/** The family of a valid address or subnet. */
+export const familyOf = (text: string): IpFamily => (text.includes(':') ? 6 : 4);
+
 /** An address without zone or prefix. An IPv4-mapped IPv6 address is the IPv4 address it maps. */
 export function parseIp(text: string): IpAddress | undefined {
   const parsed = parse.parseIp(text);

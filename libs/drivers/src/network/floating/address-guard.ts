@@ -2,7 +2,7 @@
 import { joinHostPort } from '@incus/base/host-port.js';
 import { chain, dropChains, NFT_TABLE } from '../firewall/nft-network.js';
 import { ownRules } from '../firewall/own-rules.js';
-import { formatIp, parseIp } from '../addresses/ip-address.js';
+import { familyOf, formatIp, parseIp } from '../addresses/ip-address.js';
 
 const ipWord = (address: string): 'ip' | 'ip6' => (address.includes(':') ? 'ip6' : 'ip');
 
@@ -50,7 +50,7 @@ export interface ApiRoute {
 
 /** Undefined if the daemon does not listen for other hosts in the family of the address. @param listener A host name is not supported. */
 export function apiRoute(address: string, { host, port }: { readonly host: string; readonly port: number }): ApiRoute | undefined {
-  const family = address.includes(':') ? 6 : 4;
+  const family = familyOf(address);
   if (host === '' || host === '::' || (host === '0.0.0.0' && family === 4)) return { address, host: undefined, port };
   const own = parseIp(host);
   return own?.family === family && !/^(127\.|::1$)/.test(formatIp(own)) ? { address, host: formatIp(own), port } : undefined;

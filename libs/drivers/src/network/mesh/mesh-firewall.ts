@@ -1,9 +1,9 @@
 /** The firewall rules of a mesh network: those of a bridge, and those that its tunnel needs. */
-import { formatCidr } from '../addresses/ip-address.js';
+import { familyOf, formatCidr } from '../addresses/ip-address.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { aclLines, type AclDirection, type AclPolicy } from '../firewall/acl-rules.js';
 import { BRIDGES, chain, dropChains, networkRuleset, NFT_TABLE, policyOf } from '../firewall/nft-network.js';
-import { familyOf, type MeshPlan, type MeshTunnel } from './mesh-plan.js';
+import { type MeshPlan, type MeshTunnel } from './mesh-plan.js';
 import { listenerChains, listenerLines, notToHost } from './mesh-listeners.js';
 
 const FAMILIES = [

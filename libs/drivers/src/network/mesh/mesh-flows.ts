@@ -2,7 +2,8 @@
 import type { NetworkSpec } from '../driver.js';
 import { type Flow, onePort, tunnelFlows } from '../other-firewalls/flow.js';
 import { bridgeFlows, forwardedPortFlows } from '../other-firewalls/network-flows.js';
-import { familyOf, meshPlan, type MeshTunnel } from './mesh-plan.js';
+import { meshPlan, type MeshTunnel } from './mesh-plan.js';
+import { familyOf } from '../addresses/ip-address.js';
 
 export function meshFlows(spec: NetworkSpec): Flow[] {
   const { bridge, settings, tunnel } = meshPlan(spec);

@@ -4,12 +4,12 @@ import { quote } from '@incus/api/values/go-text.js';
 import { addLinks } from '../../host/network/added-links.js';
 import { ipBatch, ipShow } from '../../host/network/ip.js';
 import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
-import { formatCidr } from '../addresses/ip-address.js';
+import { familyOf, formatCidr } from '../addresses/ip-address.js';
 import { tunnelNameOf } from '../links/host-names.js';
 import type { IpLink } from '../links/interface-state.js';
 import { exists, linkAttribute } from '../links/link-files.js';
 import { memberMac } from './mesh-macs.js';
-import { familyOf, type MeshPlan, type MeshTunnel } from './mesh-plan.js';
+import { type MeshPlan, type MeshTunnel } from './mesh-plan.js';
 
 /** Larger than that of any guest. The kernel answers a packet that does not fit the underlay with ICMP, where the bridge would drop it. */
 const TUNNEL_MTU = 65_000;

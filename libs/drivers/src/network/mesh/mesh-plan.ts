@@ -1,5 +1,5 @@
 import { isTrue } from '@incus/api/values/go-text.js';
-import { contains, parseIp } from '../addresses/ip-address.js';
+import { familyOf, contains, parseIp } from '../addresses/ip-address.js';
 import { type BridgeSettings, bridgeSettings, MTU_DEFAULT } from '../config/bridge-settings.js';
 import type { MeshAddresses, MeshMember } from '../config/mesh-spec.js';
 import type { NetworkSpec } from '../driver.js';
@@ -68,8 +68,6 @@ export function underlayMtu(members: readonly MeshMember[], withWireguard: boole
   const limits = members.flatMap(({ endpoint }) => (endpoint === undefined ? [] : [within(endpoint.mtu, familyOf(endpoint.address))]));
   return limits.length === 0 ? within(MTU_DEFAULT, 4) : Math.max(MTU_MIN, Math.min(...limits));
 }
-
-export const familyOf = (address: string): 4 | 6 => (address.includes(':') ? 6 : 4);
 
 function tunnelOf(spec: NetworkSpec, members: readonly MeshMember[], own: MeshMember | undefined): MeshTunnel | undefined {
   const local = own?.endpoint?.address ?? '';

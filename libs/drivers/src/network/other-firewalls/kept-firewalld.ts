@@ -37,7 +37,7 @@ export class KeptFirewalld {
   /** What the running firewall was given last. Each call of `firewall-cmd` costs a third of a second. */
   private readonly applied = new Map<'rules' | 'bridges', string>();
 
-  /** Call when firewalld drops what it was told to accept. */
+  /** Call when firewalld drops traffic that our rules accept. */
   doubt(): void {
     this.applied.clear();
   }

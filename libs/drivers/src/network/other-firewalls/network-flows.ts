@@ -1,6 +1,6 @@
 /** The flows that bridge and mesh networks have in common. */
 import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
-import { formatIp, type IpFamily, nthAddress } from '../addresses/ip-address.js';
+import { familyOf, formatIp, nthAddress } from '../addresses/ip-address.js';
 import { parsePorts } from '../addresses/port-ranges.js';
 import { type BridgeSettings, type FamilySettings, gatewayText, isLinkLocal, usesDnsmasq } from '../config/bridge-settings.js';
 import type { AddressForward } from '../driver.js';
@@ -10,8 +10,6 @@ const DHCP = {
   4: { server: 67, client: 68, source: '0.0.0.0', destination: '255.255.255.255' },
   6: { server: 547, client: 546, source: 'fe80::2', destination: 'ff02::1:2' },
 } as const;
-
-const familyOf = (address: string): IpFamily => (address.includes(':') ? 6 : 4);
 
 export function bridgeFlows(bridge: string, settings: BridgeSettings, forwards: readonly AddressForward[] = []): Flow[] {
   const families = [settings.ipv4, settings.ipv6].filter((family) => family !== undefined);

@@ -25,7 +25,8 @@ const rule = (name: string, ...expr: object[]): Entry => ({ rule: { chain: name,
 const iif = (name: unknown, op = '=='): Record<string, unknown> => ({ match: { op, left: { meta: { key: 'iifname' } }, right: name } });
 const oif = (name: unknown, op = '=='): Record<string, unknown> => ({ match: { op, left: { meta: { key: 'oifname' } }, right: name } });
 const CONNTRACK = { xt: { type: 'match', name: 'conntrack' } };
-const [ACCEPT, COUNTER] = [{ accept: null }, { counter: { packets: 0, bytes: 0 } }];
+const ACCEPT = { accept: null };
+const COUNTER = { counter: { packets: 0, bytes: 0 } };
 
 const DOCKER = [
   chain('DOCKER-USER'),
