@@ -1,47 +1,8 @@
 import { afterAll, describe, expect, test } from '@jest/globals';
-import type { HostCheck } from '@incus/api/host/doctor.js';
-import { applyStack, CONTAINER_PORT, expectGuestsWork, launchContainer, STACK_PORT } from './first-day.js';
+import { DOCTOR, doctorOf, expectAllPasses, FIREWALLS, MANAGE, OUR_RULES, rebootAfter, UNMANAGE } from './firewalls.js';
+import { applyStack, launchContainer } from './first-day.js';
 import { initialize } from './saved-states.js';
 import { scenario } from './scenario.js';
-import type { Server } from './server.js';
-
-interface Firewall {
-  readonly on: string;
-  readonly off: string;
-  /** Afterwards it has only the rules of its files, as after a reboot. */
-  readonly restart: string;
-  /** A port that it closes. firewalld lets all DNAT through. */
-  readonly closes: number;
-}
-
-const DOCKER_OFF = 'systemctl disable --no-reload --now docker.socket docker; nft delete table ip filter';
-/** Docker drops forwarded packets only if it finds forwarding off, as it does at boot. */
-const DOCKER_ON = 'sysctl -q net.ipv4.ip_forward=0; systemctl enable --no-reload --now docker';
-
-const FIREWALLS: Readonly<Record<'Docker' | 'ufw' | 'firewalld', Firewall>> = {
-  Docker: { on: DOCKER_ON, off: DOCKER_OFF, restart: `${DOCKER_OFF}; ${DOCKER_ON}`, closes: STACK_PORT },
-  ufw: { on: 'ufw allow 22/tcp; ufw --force enable', off: 'ufw disable', restart: 'ufw reload', closes: STACK_PORT },
-  firewalld: {
-    on: 'systemctl enable --no-reload --now firewalld',
-    off: 'systemctl disable --no-reload --now firewalld',
-    restart: 'systemctl restart firewalld',
-    closes: CONTAINER_PORT,
-  },
-};
-
-const MANAGE = 'incus config set network.manage_firewalls=true';
-const UNMANAGE = 'incus config unset network.manage_firewalls';
-const DOCTOR = `incus query '/1.0/x-doctor?check=forwarding'`;
-const OUR_RULES = `{ iptables -S; ip6tables -S; cat /etc/ufw/after*.rules; find /etc/firewalld -name '*.xml'; } | sed -n '/incus-/p'`;
-
-async function doctorOf(server: Server): Promise<HostCheck> {
-  return (JSON.parse(await server.ok(DOCTOR)) as [HostCheck])[0];
-}
-
-async function expectAllPasses(server: Server): Promise<void> {
-  await expectGuestsWork(server);
-  await server.eventually(`${DOCTOR} | grep '"status": "ok"'`);
-}
 
 // One server takes the firewalls in turn, because its installation and its first guests cost more than the tests.
 scenario('beside other firewalls', { from: 'booted' }, (server) => {
@@ -52,6 +13,11 @@ scenario('beside other firewalls', { from: 'booted' }, (server) => {
     await initialize(server, '--minimal --manage-firewalls');
     await applyStack(server);
     await launchContainer(server);
+    await expectAllPasses(server);
+  });
+
+  test('all traffic passes after a reboot at which both start before us', async () => {
+    await rebootAfter(server, 'docker', 'ufw');
     await expectAllPasses(server);
     await server.ok(`${UNMANAGE}; ${FIREWALLS.ufw.off}; ${FIREWALLS.Docker.off}`);
   });
@@ -67,11 +33,10 @@ scenario('beside other firewalls', { from: 'booted' }, (server) => {
       expect(await server.ok(OUR_RULES)).toBe('');
     });
 
-    test('with the setting all traffic passes, also after a reboot at which it starts before us', async () => {
+    test('with the setting all traffic passes, also after it has loaded its rules again', async () => {
       await server.ok(MANAGE);
       await expectAllPasses(server);
-      await server.write('/etc/systemd/system/incusd.service.d/last.conf', `[Unit]\nAfter=${name.toLowerCase()}.service\n`);
-      await server.reboot();
+      await server.ok(firewall.restart);
       await expectAllPasses(server);
     });
 

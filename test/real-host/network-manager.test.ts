@@ -1,61 +1,36 @@
 import { expect, test } from '@jest/globals';
-import { expectGuestsWork, firstDay } from './first-day.js';
-import { NEIGHBOUR_ADDRESS, SERVER_ADDRESS } from './recipes.mjs';
+import { doctorOf, expectAllPasses, FIREWALLS, rebootAfter } from './firewalls.js';
+import { applyStack, launchContainer } from './first-day.js';
+import { expectOnlyLanIsManaged, replaceNetworkd } from './network-manager.js';
 import { initialize } from './saved-states.js';
 import { scenario } from './scenario.js';
-import type { Server } from './server.js';
 
-const CONNECTION = `[connection]
-id=lan
-type=ethernet
-interface-name=lan0
-
-[ipv4]
-method=manual
-address1=${SERVER_ADDRESS}/24,${NEIGHBOUR_ADDRESS}
-dns=${NEIGHBOUR_ADDRESS}
-`;
-
-async function replaceNetworkd(server: Server): Promise<void> {
-  const file = '/etc/NetworkManager/system-connections/lan.nmconnection';
-  await server.write(file, CONNECTION);
-  await server.ok(`chmod 600 ${file}
-    systemctl disable --no-reload --now systemd-networkd.socket systemd-networkd
-    systemctl enable --now NetworkManager
-    nm-online --wait-for-startup --quiet --timeout 300
-    nmcli connection up lan`);
-}
-
-async function expectOnlyLanIsManaged(server: Server): Promise<void> {
-  const devices = (await server.ok('nmcli --terse --fields DEVICE,STATE device')).split('\n');
-  expect(devices.filter((line) => !/:unmanaged$|\(externally\)$/.test(line))).toEqual(['lan0:connected']);
-}
-
-scenario('NetworkManager before our packages', { from: 'booted' }, (server) => {
-  test('it does not take the new bridge', async () => {
+// The two usually come together, and NetworkManager then assigns interfaces to the zones of firewalld.
+scenario('NetworkManager and firewalld before our packages', { from: 'booted' }, (server) => {
+  test('doctor names firewalld, and NetworkManager does not take the new bridge', async () => {
+    await server.ok(FIREWALLS.firewalld.on);
     await replaceNetworkd(server);
     await server.install();
-    await initialize(server);
+    expect(await doctorOf(server)).toMatchObject({ status: 'warning', detail: expect.stringContaining('(firewalld)') });
+    await initialize(server, '--minimal --manage-firewalls');
     await expectOnlyLanIsManaged(server);
   });
 
-  firstDay(server, () => {
-    test('its restart leaves the guests connected', async () => {
-      await server.ok('systemctl restart NetworkManager; nm-online --wait-for-startup --quiet --timeout 300');
-      await expectOnlyLanIsManaged(server);
-      await expectGuestsWork(server);
-    });
-  });
-});
-
-scenario('NetworkManager after our packages', { from: 'initialized' }, (server) => {
-  firstDay(server, () => {
-    test('its first start leaves the guests connected', async () => {
-      await replaceNetworkd(server);
-      await expectOnlyLanIsManaged(server);
-      await expectGuestsWork(server);
-    });
+  test('the first guests serve the LAN and reach it', async () => {
+    await applyStack(server);
+    await launchContainer(server);
+    await expectAllPasses(server);
   });
 
-  test('it takes none of our interfaces at boot', () => expectOnlyLanIsManaged(server));
+  test('a restart of NetworkManager leaves the guests connected', async () => {
+    await server.ok('systemctl restart NetworkManager; nm-online --wait-for-startup --quiet --timeout 300');
+    await expectOnlyLanIsManaged(server);
+    await expectAllPasses(server);
+  });
+
+  test('all traffic passes after a reboot at which both start before us', async () => {
+    await rebootAfter(server, 'NetworkManager', 'firewalld');
+    await expectAllPasses(server);
+    await expectOnlyLanIsManaged(server);
+  });
 });

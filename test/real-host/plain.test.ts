@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { expectGuestsWork, fetchIn, firstDay } from './first-day.js';
+import { expectOnlyLanIsManaged, replaceNetworkd } from './network-manager.js';
 import { scenario } from './scenario.js';
 
 scenario('a server with nothing else on it', { from: 'initialized' }, (server) => {
@@ -40,5 +41,11 @@ scenario('a server with nothing else on it', { from: 'initialized' }, (server) =
     const bridges = await server.ok(`journalctl -q -o cat -u systemd-networkd | grep 'br0: Link UP'`);
     expect(bridges).toContain('incusbr0');
     expect(bridges).not.toContain('lxcbr0');
+  });
+
+  test('NetworkManager, turned on after us, leaves the guests connected', async () => {
+    await replaceNetworkd(server);
+    await expectOnlyLanIsManaged(server);
+    await expectGuestsWork(server);
   });
 });
