@@ -18,7 +18,7 @@ const EXIT_MS = 60_000;
 /** Not SIGABRT, with which Node also ends a test that takes all memory. */
 const CRASHES = ['SIGSEGV', 'SIGBUS', 'SIGILL'];
 /** Tests make much short-lived garbage, and leave no core free for the collector's threads. */
-const CHEAPER_GC = ['--max-semi-space-size=64', '--single-threaded-gc'];
+const CHEAPER_GC = ['--max-semi-space-size=64', '--single-threaded-gc', '--no-flush-bytecode'];
 const JEST_NOISE = /^(Running \w+ projects?|Ran all test suites|Test results written to|Snapshots).*\n/gm;
 
 /** @type {Set<Leftovers>} */

@@ -1,5 +1,5 @@
 /** One run of the tests: turns tasks into jobs and collects their results. */
-import { availableParallelism } from 'node:os';
+import { availableParallelism, totalmem } from 'node:os';
 import { basename } from 'node:path';
 import { durationOf } from './durations.mjs';
 import { LANES, runInLanes } from './lanes.mjs';
@@ -26,6 +26,8 @@ const MAX_GUESTS = 2;
  * stock programs would collect garbage just before they exit.
  */
 const FASTER_STARTS = { NODE_EXTRA_CA_CERTS: undefined, GOGC: '400' };
+/** The compiler and the linter are Go programs that keep most of what they allocate. */
+const RARER_GO_GC = { GOGC: '400', GOMEMLIMIT: `${Math.floor(totalmem() / 4)}` };
 
 export class TestRun {
   /** By the name of the task. @type {Map<string, Result>} */
@@ -73,7 +75,7 @@ export class TestRun {
     const jobsOf = (suite) => {
       const tasks = pending.filter((task) => task.suite === suite);
       const needs = needsOf(suite, this.#tier);
-      const groups = divide(tasks, suite.sharesProcesses ? LANES : tasks.length, durationOf);
+      const groups = divide(tasks, suite.sharesProcesses ? LANES - 1 : tasks.length, durationOf);
       return groups.map((group) => ({ stage: suite.name, needs, run: () => this.#test(suite, group) }));
     };
     const preparing = this.preparations.map((step) => ({ ...step, stage: step.name, isUrgent: true, run: () => this.#prepare(step) }));
@@ -160,9 +162,9 @@ export class TestRun {
   }
 
   /** @param {Suite} suite @param {Task[]} tasks */
-  async #execute({ command, environment, path }, tasks) {
+  async #execute({ tier, command, environment, path }, tasks) {
     const env = { ...this.#env, ...environment, ...(path === undefined ? {} : { PATH: `${path()}:${this.#env.PATH}` }) };
-    if (command !== undefined) return [await runCommand(command, env)];
+    if (command !== undefined) return [await runCommand(command, { ...env, ...(tier === 'check' ? RARER_GO_GC : {}) })];
     const files = tasks.flatMap(({ file }) => file ?? []);
     return runJest({ files, env: { ...env, ...FASTER_STARTS }, ownNetwork: this.#tier !== 'check' && this.#ownsHost });
   }

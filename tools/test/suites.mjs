@@ -49,6 +49,8 @@ const CONSOLE = ['apps/console/', 'libs/api/', 'libs/client/', ...daemon('web-pa
 const TAKEOVER = ['apps/lxd-to-incus/', 'libs/db/src/takeover/', 'libs/db/src/migrations/'];
 const PACKAGES = ['bin/', 'deploy/', 'package.json', 'tools/'];
 
+/** Unit tests outside the daemon that load it. */
+const WITH_DAEMON = ['apps/lxd-to-incus/', 'libs/client/src/incus.', ...below('libs/db/src')('repositories/admission/ transfer/')];
 const SYSTEM_VM_TESTS = system('virtual-machines. machine-');
 const VM_TESTS = [...SYSTEM_VM_TESTS, ...release('disk-views. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
 /** Not those that damage the embedded log, or that need a majority of members. */
@@ -64,6 +66,15 @@ const FOR_RELEASE = ['Debian VM image', 'Docker image', 'Ansible', 'S3 server', 
 const script = (...args) => ['npm', 'run', '--silent', ...args];
 /** @type {(name: string, command: string[], ...needs: string[]) => Suite} */
 const check = (name, command, ...needs) => ({ name, tier: 'check', command, needs: ['npm packages', ...needs] });
+/** @type {(name: string, tests: string[]) => Suite} */
+const unit = (name, tests) => ({
+  name: `unit/${name}`,
+  tier: 'check',
+  tests,
+  needs: [...BUILT, 'types', 'restic'],
+  wants: ['stock programs'],
+  sharesProcesses: true,
+});
 /** @type {(name: string, tests: string[], ...needs: string[]) => Suite} */
 const onHost = (name, tests, ...needs) => ({ name, tier: 'ci', tests, needs: [...HOST, ...needs], needsRoot: true, usesHost: true });
 /** @type {(name: string, tests: string[], sources: string[], ...needs: string[]) => Suite} */
@@ -105,14 +116,12 @@ export const SUITES = [
   check('generated', script('gen', '--', '--check'), 'build'),
   check('lock file', [process.execPath, 'tools/build/complete-lock.mjs', '--check']),
   check('suite list', [process.execPath, 'tools/test/check-suites.mjs']),
-  {
-    name: 'unit',
-    tier: 'check',
-    tests: (DIRECTORIES['unit'] ?? []).map((directory) => `${directory}/`),
-    needs: [...BUILT, 'types', 'restic'],
-    wants: ['stock programs'],
-    sharesProcesses: true,
-  },
+  // Apart, because loading the daemon and warming it up costs each process half a minute.
+  unit('daemon', ['apps/incusd/', ...WITH_DAEMON]),
+  unit(
+    'libraries',
+    (DIRECTORIES['unit'] ?? []).map((directory) => `${directory}/`),
+  ),
 
   // The tests from here on spend part of their time waiting. The simulations only compute, so they come last and fill the gaps.
   { ...onHost('system/containers', system('quickstart. lxc-driver.')), tier: 'test', needs: [...BUILT, 'types', 'restic'] },

@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { type Mistakes, simulateFailover } from './simulate-failover.js';
+import { sampleOf } from '../../fixtures/sample.js';
 
 /** `FAILOVER_SEEDS=200` runs more. */
 const SEEDS = Number(process.env['FAILOVER_SEEDS'] ?? 2);
@@ -16,10 +17,12 @@ test('a replicated instance never runs twice, through failovers, moves and all f
   expect(total.moves).toBeGreaterThan(0);
 }, 600_000);
 
-test.each<[string, Mistakes]>([
+const MISTAKES: [string, Mistakes][] = [
   ['healing does not wait for the lease', { waitMs: 0 }],
   ['a late start ignores the epoch', { checksEpoch: false }],
-])(
+];
+
+test.each(sampleOf('mistakes', MISTAKES))(
   'two running are found when %s',
   async (_, mistakes) => {
     const found: string[] = [];

@@ -31,8 +31,9 @@ test('fresh seeds keep them too', async () => {
 
 test('members of mixed versions keep them too, and none is shut out by the schema step', async () => {
   let rows = 0;
-  for (const seed of [1, 2, 3, 4]) rows += (await expectKept(seed, true)).rowsAfterStep;
-  expect(rows).toBeGreaterThan(50);
+  const seeds = sampleSize(4);
+  for (let seed = 1; seed <= seeds; seed++) rows += (await expectKept(seed, true)).rowsAfterStep;
+  expect(rows).toBeGreaterThan(seeds === 4 ? 50 : 0);
 }, 600_000);
 
 test('the same seed is the same run', async () => {

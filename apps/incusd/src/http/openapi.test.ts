@@ -40,8 +40,8 @@ const closed = Object.entries(components.schemas).map(([$id, schema]) => ({ $id,
 const ajv = new Ajv2020({ schemas: closed, validateFormats: false, inlineRefs: false, code: { optimize: false } });
 
 /** The paths are sorted, so a literal segment comes before a parameter. */
-const routeOf = (method: string, url: string): string =>
-  [...OPERATIONS.keys()].find((route) => new RegExp(`^${route.replaceAll('{}', '[^/?]+')}(\\?|$)`).test(`${method} ${url}`)) ?? '';
+const ROUTES = [...OPERATIONS.keys()].map((route) => ({ route, pattern: new RegExp(`^${route.replaceAll('{}', '[^/?]+')}(\\?|$)`) }));
+const routeOf = (method: string, url: string): string => ROUTES.find(({ pattern }) => pattern.test(`${method} ${url}`))?.route ?? '';
 
 function mismatchOf(message: Message | undefined, text: string): string | undefined {
   if (message === undefined) return 'is not described';

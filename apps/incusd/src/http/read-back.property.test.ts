@@ -9,8 +9,9 @@ import { archive, METADATA, sha256 } from '../../../../test/fixtures/images-slic
 import { type Fields, type WrittenKind, writtenKinds } from '../../../../test/fixtures/written-objects.js';
 import { Seeded } from '../../../../test/simulation/seeded.js';
 import { runSeed } from '../../../../tools/test/seed.mjs';
+import { sampleSize } from '../../../../tools/test/sampling.mjs';
 
-const ROUNDS = 3;
+const ROUNDS = sampleSize(3);
 const IMAGE = archive({ 'metadata.yaml': METADATA, 'rootfs/etc/motd': 'x' });
 const CERTIFICATE = new X509Certificate(selfSignedCertificate({ commonName: 'client', usage: 'client' }).certificate).raw;
 const KINDS = writtenKinds(sha256(IMAGE), sha256(CERTIFICATE));

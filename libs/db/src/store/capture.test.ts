@@ -7,6 +7,7 @@ import { type CapturedChange, type CellValue, takeCaptured } from './capture.js'
 import { Replica } from './replica.js';
 import { Tables } from './table-facts.js';
 import { encodeCommand } from './write-set.js';
+import { sampleOf } from '../../../../test/fixtures/sample.js';
 
 /** The replica's own, on purpose named a second time: whoever takes a table out of the capture has to say so here as well. */
 const BOOKKEEPING = ['commits', 'refusals', 'replica', 'schema'];
@@ -117,7 +118,7 @@ function rollingBack(work: () => void): void {
   }
 }
 
-test.each(migrations.map(({ version }) => version))('after step %i of the schema every table is captured or bookkeeping', (version) => {
+test.each(sampleOf('steps', migrations))('after step $version of the schema every table is captured or bookkeeping', ({ version }) => {
   takeSteps(version);
   expect(tables()).toEqual(expect.arrayContaining(BOOKKEEPING));
   const expected = tables().map((table) => [table, BOOKKEEPING.includes(table) ? [] : ['DELETE', 'INSERT', 'UPDATE']]);

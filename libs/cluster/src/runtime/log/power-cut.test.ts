@@ -5,6 +5,7 @@ import { makeMemoryFolder } from '../../../../../test/fixtures/memory-folder.js'
 import { type LogEntry, memberId, type Membership } from '../../raft/types.js';
 import { writeAll } from './files.js';
 import { SegmentedLog, type SegmentedLogOptions } from './segmented-log.js';
+import { sampleSize } from '../../../../../tools/test/sampling.mjs';
 
 const SECTOR = 512;
 const salt = 5;
@@ -76,7 +77,8 @@ test('power lost at any write, with any sectors of what was being written: nothi
   // Goal: a torn batch is never taken for damage, and never for more than a batch. Segments are small, and used again.
   // Method: batches of random sizes with replaced ends and compaction; after each cut the log goes on where it was.
   let cuts = 0;
-  for (let seed = 1; seed <= 40; seed++) {
+  const seeds = sampleSize(40);
+  for (let seed = 1; seed <= seeds; seed++) {
     const random = numbers(seed);
     const acknowledged = new Map<number, string>();
     let term = 0;
@@ -131,5 +133,5 @@ test('power lost at any write, with any sectors of what was being written: nothi
     }
     rmSync(folder, { recursive: true });
   }
-  expect(cuts).toBe(240);
+  expect(cuts).toBe(6 * seeds);
 }, 600_000);
