@@ -54,7 +54,7 @@ const WITH_DAEMON = ['apps/lxd-to-incus/', 'libs/client/src/incus.', ...below('l
 const SYSTEM_VM_TESTS = system('virtual-machines. machine-');
 const VM_TESTS = [...SYSTEM_VM_TESTS, ...release('disk-views. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
 /** Not those that damage the embedded log, or that need a majority of members. */
-const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin tour trust'
+const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin trust'
   .split(' ')
   .map((name) => `test/system/cluster-${name}.test.ts`);
 
@@ -141,15 +141,25 @@ export const SUITES = [
   forRelease('backups', 'all-servers-lost. backup- direct-backups. s3-server.', BACKUPS),
   forRelease('buckets', 'buckets cephobject', daemon('buckets/ backup-repositories/'), STORAGE),
   forRelease('ceph', 'ceph-', STORAGE, CLUSTER),
-  forRelease('clients', 'ansible. client-70.', CLIENTS),
-  forRelease('cluster', 'cluster-runbooks. etcd- placement. rebalance.', CLUSTER, daemon('instances/placement/')),
+  forRelease('clients', 'ansible. cli-stock-objects. client-70.', CLIENTS),
+  forRelease(
+    'cluster',
+    'cluster-rejoin-lxc. cluster-runbooks. cluster-tour. etcd- operators-day. placement. rebalance.',
+    CLUSTER,
+    daemon('instances/placement/'),
+  ),
   forRelease('console', 'console-', CONSOLE),
-  forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings.', INSTANCES, STORAGE),
+  forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings. interruptions.', INSTANCES, STORAGE),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
-  forRelease('networks', 'bridge-projects. host-repair. network-extensions. ovn-', NETWORKS, daemon('host-state/')),
+  forRelease('networks', 'bridge-projects. host-repair. network-extensions. other-firewalls. ovn-', NETWORKS, daemon('host-state/')),
   slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('apply/')], 'released daemons'),
-  slow('release/upgrades', release('upgrade-from-'), [...CLUSTER, ...BACKUPS, ...daemon('replication/')], 'released daemons'),
+  slow(
+    'release/upgrades',
+    release('cluster-upgrade. upgrade-from-'),
+    [...CLUSTER, ...BACKUPS, ...daemon('replication/')],
+    'released daemons',
+  ),
   slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('apply/ stacks/')], 'stack servers'),
   slow(
     'release/reverse-proxy',
@@ -160,7 +170,7 @@ export const SUITES = [
   forRelease('mesh', 'mesh-', NETWORKS, daemon('host-state/ health/')),
   forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
   forRelease('replication', 'replication', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
-  forRelease('takeover', 'takeover-cluster.', TAKEOVER),
+  forRelease('takeover', 'takeover. takeover-cluster.', TAKEOVER),
   forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),
   variant('conformance-live', ['test/conformance/'], ['libs/api/', 'apps/incusd/src/http/'], 'stock daemon 7.0'),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
@@ -169,7 +179,7 @@ export const SUITES = [
     ...variant('debian-13', ['test/installed/installed.'], PACKAGES, 'Debian 13 host', 'packaged Node', 'released packages'),
     environment: { INCUS_TEST_RELEASES: 'trixie' },
   },
-  { ...variant('etcd', ETCD_TESTS, CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },
+  { ...variant('etcd', [...ETCD_TESTS, ...release('cluster-tour.')], CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },
   {
     ...variant('console', [...system('console-'), ...release('console-')], CONSOLE),
     environment: { INCUS_TEST_SCREENSHOTS: '.build/screenshots' },

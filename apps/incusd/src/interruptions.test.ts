@@ -3,7 +3,7 @@ import { sampleOf } from '../../../test/fixtures/sample.js';
 import { Interrupter } from '../../../test/fixtures/interruptions/interrupter.js';
 import { SIMPLE_CHANGES } from '../../../test/fixtures/interruptions/simple-changes.js';
 
-/** `test/system/interruptions.test.ts` adds power cuts, and the changes that combine features. */
+/** `test/release/interruptions.test.ts` adds power cuts, and the changes that combine features. */
 const interrupter = new Interrupter();
 beforeAll(() => interrupter.start());
 afterAll(() => interrupter.dispose());

@@ -46,7 +46,7 @@ export const EXEMPTIONS: readonly Exemption[] = [
   {
     page: 'docs/start/upgrading.md',
     commands: /^incus /,
-    reason: 'Needs a second version, with which test/system/cluster-upgrade.test.ts runs them',
+    reason: 'Needs a second version, with which test/release/cluster-upgrade.test.ts runs them',
   },
   { page: 'docs/clusters/witness.md', commands: /^apt-get /, reason: PACKAGES },
   { page: 'docs/instances/virtual-machines.md', commands: /^sudo apt-get /, reason: PACKAGES },
@@ -69,7 +69,7 @@ export const EXEMPTIONS: readonly Exemption[] = [
   {
     page: 'docs/networks/other-firewalls.md',
     commands: /admin doctor/,
-    reason: 'Its status depends on the host. test/system/other-firewalls.test.ts follows its advice',
+    reason: 'Its status depends on the host. test/release/other-firewalls.test.ts follows its advice',
   },
   { page: 'docs/clusters/etcd.md', commands: /--etcd /, reason: 'Needs etcd. test/system/cluster-etcd.test.ts runs it against one' },
   {
