@@ -82,7 +82,8 @@ test('a PATCH, whose event names no requestor, is checked too', async () => {
   await runtime.exclusive(id, 'update', async () => {
     const waits = jest.spyOn(runtime, 'exclusive');
     const answer = ask('PATCH', '/1.0/instances/patched?project=web', { config: { 'user.late': 'yes' } }).catch(() => 'closed');
-    await until(() => waits.mock.calls.length > 0, 5000, 'the request to wait');
+    // The daemon also takes the lock by itself, to write backup.yaml.
+    await until(() => waits.mock.calls.some(([, activity]) => activity === 'update'), 5000, 'the request to wait');
     waits.mockRestore();
     await slice.ok('DELETE', path);
     expect(await answer).toBe('closed');

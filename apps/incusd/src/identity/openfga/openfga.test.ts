@@ -53,6 +53,9 @@ type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 const as = async (user: string, method: Method, path: string, body?: unknown): Promise<Answer> =>
   slice.askTls(await slice.client(user), method, path, body, { cookie: cookies.get(user) ?? '' });
 
+/** How often OpenFGA was asked about rights. The daemon reads and writes tuples at any time. */
+const questions = (): number => openFga.asked.filter((path) => /check|list-objects/.test(path)).length;
+
 const READS = [
   '/1.0/projects',
   '/1.0/projects/web',
@@ -124,9 +127,9 @@ test('three people may do the same with built-in roles and with OpenFGA', async 
     roles: [{ role: 'operator', type: 'project', name: 'web' }],
   });
   // Requests right after each other are judged by the same answers.
-  const before = openFga.asked.length;
+  const before = questions();
   for (let count = 0; count < 10; count++) await as('alice', 'GET', '/1.0/projects/web');
-  expect(openFga.asked.length).toBe(before);
+  expect(questions()).toBe(before);
   clock.mockImplementation(now);
 });
 
@@ -182,9 +185,9 @@ test('members of the cluster are believed when they ask for somebody, and nobody
   });
   const projects = (client: TlsClient): Promise<Answer> =>
     slice.askTls(client, 'GET', '/1.0/projects', undefined, { [FORWARDED.person]: '["alice@example.org"]', [FORWARDED.groups]: '[]' });
-  const before = openFga.asked.length;
+  const before = questions();
   expect((await projects(stranger)).status).toBe(403);
-  expect(openFga.asked.length).toBe(before);
+  expect(questions()).toBe(before);
   expect((await projects(member)).metadata).toEqual(['/1.0/projects/web']);
 });
 
