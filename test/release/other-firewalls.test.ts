@@ -193,6 +193,20 @@ describe('the setting opens no more than is needed', () => {
     expect(server.answersLan(RELAY)).toBe(true);
   });
 
+  test('doctor says that a port with NAT is open after a deny of the host port, and closed after one of the guest port', () => {
+    const published = `${SERVER}:8082`;
+    server.host.ok('ufw prepend deny 8082/tcp');
+    expect(server.answersLan(published)).toBe(true);
+    expect(server.doctor().detail).toContain('still reach 8082/tcp through NAT');
+
+    const [address] = server.daemon.ok(['list', 'web', '-f', 'csv', '-c', '4']).split(' ');
+    const rule = `deny to ${address} port 80 proto tcp`;
+    server.host.ok(`ufw delete deny 8082/tcp; ufw route prepend ${rule}`);
+    expect(server.answersLan(published)).toBe(false);
+    expect(server.doctor().detail).toMatch(/drops port 8082\/tcp of instance "web"(?!, but)/);
+    server.host.ok(`ufw route delete ${rule}`);
+  });
+
   test('firewalld is not reloaded while that would drop rules', async () => {
     server.incus(UNMANAGE);
     await server.host.turnOn('firewalld');

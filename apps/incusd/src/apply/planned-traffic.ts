@@ -10,7 +10,7 @@ import type { View } from '@incus/db/store/store.js';
 import { type Flow, type Traffic, withoutForwards } from '@incus/drivers/network/other-firewalls/flow.js';
 import { isCuredByRule } from '@incus/drivers/network/other-firewalls/kept-rules.js';
 import { DEFAULT_PROJECT } from '../access/caller.js';
-import { instanceNeed, nicsOf } from '../instances/ports/instance-flows.js';
+import { instanceNeed, nicsOf, withMeshAddresses } from '../instances/ports/instance-flows.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { networkFinder } from '../networks/core/network-devices.js';
@@ -82,7 +82,7 @@ export class PlannedTraffic {
       for (const { object, instance } of instances.filter((one) => one.instance.nodeId === node.id)) {
         const nics = nicsOf(instance, networkOf);
         for (const { network } of nics) if (network !== undefined) add(object, withoutForwards(needOf(network)));
-        add(object, instanceNeed(instance, nics));
+        add(object, instanceNeed(instance, withMeshAddresses(view, instance, nics)));
       }
       return { node, planned: [...planned.values()] };
     });

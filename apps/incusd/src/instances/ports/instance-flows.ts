@@ -5,7 +5,9 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, isTrueOrEmpty, listItems } from '@incus/api/values/go-text.js';
 import { portRangeText } from '@incus/api/values/port-range.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import type { View } from '@incus/db/store/store.js';
 import { formatIp, type IpFamily, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
 import { hostNameOf } from '@incus/drivers/network/links/host-names.js';
 import type { Flow } from '@incus/drivers/network/other-firewalls/flow.js';
@@ -33,6 +35,15 @@ export const nicsOf = ({ project, expandedDevices }: Instance, networkOf: Networ
   devicesOfType(expandedDevices, 'nic')
     .filter(([, options]) => isTrueOrEmpty(options['attached']))
     .map(([device, options]) => ({ device, options, network: networkOf(project, options) }));
+
+/** Adds the addresses that mesh networks have chosen. NAT sends clients there, so a rule of the operator may name them. */
+export function withMeshAddresses(view: View, { id }: Instance, nics: readonly Nic[]): Nic[] {
+  const ports = listPortsOfInstance(view, id);
+  return nics.map((nic) => {
+    const address = ports.find(({ device }) => device === nic.device)?.ipv4;
+    return address ? { ...nic, options: { ...nic.options, 'ipv4.address': address } } : nic;
+  });
+}
 
 /** A NIC with the interface of the host through which its packets pass the firewall. */
 type LinkedNic = Nic & { readonly link: string; readonly isManaged: boolean };

@@ -12,7 +12,7 @@ import type { Need } from '../../networks/watches/blocked-traffic.js';
 import { StoreOf } from '../../store.port.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { instanceNeed, type NetworkOf, type Nic, nicsOf } from './instance-flows.js';
+import { instanceNeed, type NetworkOf, type Nic, nicsOf, withMeshAddresses } from './instance-flows.js';
 
 /** Tells the reconciler of other firewalls what the running instances of this member need. */
 @Injectable()
@@ -38,9 +38,9 @@ export class InstanceNeeds {
   }
 
   async of(instance: InstanceRecord, nics: readonly Nic[]): Promise<Need> {
-    const hasProxies = devicesOfType(instance.expandedDevices, 'proxy').length > 0;
-    const relays = hasProxies ? await relayAddresses(this.settings.paths.run, instanceKey(instance.project, instance.name)) : [];
-    return instanceNeed(instance, nics, relays);
+    if (devicesOfType(instance.expandedDevices, 'proxy').length === 0) return instanceNeed(instance, nics, []);
+    const addressed = this.store.readNow((view) => withMeshAddresses(view, instance, nics));
+    return instanceNeed(instance, addressed, await relayAddresses(this.settings.paths.run, instanceKey(instance.project, instance.name)));
   }
 
   private networkOf(): NetworkOf {
