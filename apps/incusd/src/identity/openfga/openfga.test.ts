@@ -54,7 +54,7 @@ const as = async (user: string, method: Method, path: string, body?: unknown): P
   slice.askTls(await slice.client(user), method, path, body, { cookie: cookies.get(user) ?? '' });
 
 /** How often OpenFGA was asked about rights. The daemon reads and writes tuples at any time. */
-const questions = (): number => openFga.asked.filter((path) => /check|list-objects/.test(path)).length;
+const questions = (): number => openFga.asked.filter((path) => path === 'streamed-list-objects').length;
 
 const READS = [
   '/1.0/projects',
