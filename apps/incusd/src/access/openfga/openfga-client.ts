@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { Locks } from '@incus/base/locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ServiceAnswer, ServiceClient } from '@incus/client/web/service-client.js';
 import { type AuthorizationModel, INCUS_MODEL, isComplete } from './openfga-model.js';
@@ -12,6 +13,9 @@ const BYTES_MAX = 64 * 1024 * 1024;
 const TUPLES_MAX = 100;
 
 const MODELS = 'authorization-models';
+
+/** By store. The clients for rights and for tuples would both find the model missing, and each write it. */
+const modelLocks = new Locks();
 
 /** `user` has `relation` to `object`. */
 export interface Tuple {
@@ -98,8 +102,10 @@ export class OpenFgaClient {
     return this.prepared;
   }
 
-  private async writeMissingModel(): Promise<void> {
-    if (!(await this.hasModel(false))) await this.ask('POST', MODELS, INCUS_MODEL);
+  private writeMissingModel(): Promise<void> {
+    return modelLocks.run(`${this.settings.url} ${this.settings.store}`, async () => {
+      if (!(await this.hasModel(false))) await this.ask('POST', MODELS, INCUS_MODEL);
+    });
   }
 
   private async hasModel(withTags: boolean): Promise<boolean> {

@@ -198,3 +198,12 @@ test.each(['*', 'a:b', 'a b', 'group#member'])('a name that means something else
   );
   await expect(OpenFgaAuthorizer.of(client, name)).rejects.toThrow(`OpenFGA cannot have a user named "${name}"`);
 });
+
+test('two clients that find the model missing write it once', async () => {
+  const empty = new OpenFgaServer();
+  await empty.start();
+  const settings = { url: empty.config['openfga.api.url'] ?? '', token: 'secret', store: empty.store };
+  const read = (): Promise<unknown> => new OpenFgaClient(settings, new ServiceClient()).tuples();
+  await Promise.all([read(), read()]).finally(() => empty.stop());
+  expect(empty.models).toHaveLength(1);
+});
