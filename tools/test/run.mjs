@@ -85,6 +85,8 @@ export class TestRun {
     await this.#repeatUnsteadyTests();
     await runInLanes(jobsWith('one'), this.#stageEnded, Math.min(availableParallelism(), MAX_GUESTS));
     await runInLanes(jobsWith('all'), this.#stageEnded, 1);
+    // Not in `test:all`, where those suites take hours.
+    if (this.#tier === 'ci') await this.#repeatUnsteadyTests();
   }
 
   #pending() {

@@ -133,6 +133,8 @@ export const SUITES = [
     needsRoot: false,
     environment: { INCUS_STOCK_DAEMON_70: '' },
   },
+  // Its clients keep the cores busy, and they time out if other tests starve the daemons.
+  { ...onHost('system/upgrade', system('cluster-upgrade-previous.'), 'previous release'), cores: 'all' },
   onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server'),
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
