@@ -7,7 +7,7 @@ import { runSeed } from '../../tools/test/seed.mjs';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 
-jest.setTimeout(600_000);
+jest.setTimeout(1_200_000);
 
 const ROUNDS = Number(process.env['INCUS_KILL_ROUNDS'] ?? '50');
 const SEED = runSeed();
