@@ -204,6 +204,10 @@ test('two clients that find the model missing write it once', async () => {
   await empty.start();
   const settings = { url: empty.config['openfga.api.url'] ?? '', token: 'secret', store: empty.store };
   const read = (): Promise<unknown> => new OpenFgaClient(settings, new ServiceClient()).tuples();
-  await Promise.all([read(), read()]).finally(() => empty.stop());
+  try {
+    await Promise.all([read(), read()]);
+  } finally {
+    await empty.stop();
+  }
   expect(empty.models).toHaveLength(1);
 });
