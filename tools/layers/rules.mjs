@@ -50,7 +50,7 @@ const orders = {
   'libs/cluster/src': 'ports raft runtime etcd memory',
   'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
   'libs/drivers/src': 'host disk documents acme restic sftp ovsdb network image storage instance',
-  'libs/drivers/src/host': 'files programs usage network resources sockets disks kernel checks devices',
+  'libs/drivers/src/host': 'lanes files programs usage network resources sockets disks kernel checks devices',
   'libs/drivers/src/image': 'archive disks template packing parsers foreign guests oci backup',
   'libs/drivers/src/instance': 'spec capabilities uefi lease nics proxies lxc qemu fake',
   'libs/drivers/src/instance/qemu':

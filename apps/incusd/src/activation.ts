@@ -1,7 +1,7 @@
-import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { LocalStore } from '@incus/db/local/local-store.js';
 import { storedActivation } from '@incus/db/store/stored-activation.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { clock } from './clock.js';
 import type { Settings } from './config/settings.js';
 

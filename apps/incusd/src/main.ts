@@ -1,6 +1,4 @@
 import 'reflect-metadata';
-import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { CLUSTER_NOT_ASKED } from '@incus/api/cluster/majority.js';
@@ -50,6 +48,9 @@ import { drain } from './drain.js';
 import { HttpsListener } from './server/https-listener.js';
 import { COMMIT_CHECKS } from './commit-checks.js';
 import { limitProjectRows } from '@incus/db/repositories/admission/project-rows.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { writeFile } from '@incus/drivers/host/lanes/files.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 
 /** Whatever still runs at a stop gets this long to finish. */
 const DRAIN_MS = 5_000;
@@ -121,6 +122,7 @@ async function runDaemon(given: Flags): Promise<void> {
   refuseForeignState(settings.paths.dir);
   await createStateTree(settings.paths);
   await openMemberFormats(settings.paths, log);
+  await openLanes(settings);
   if (!settings.fake) await openBroker(settings, log);
   const { paths } = settings;
   finishReplacement(clusterFiles(paths));
@@ -284,6 +286,18 @@ function told(lifecycle: Lifecycle, log: Log): Pick<StoreOptions, 'onWaiting' | 
 /** For `pgrep -x incusd`. `process.title` would also overwrite the command line, from which `lxd-to-incus` starts a daemon again. */
 async function nameProcess(log: Log): Promise<void> {
   await writeFile('/proc/self/comm', 'incusd').catch((error: unknown) => log.warn({ err: error }, 'could not set the process name'));
+}
+
+/** A daemon on fake drivers may have no sidecar. */
+async function openLanes({ paths }: Settings): Promise<void> {
+  if (!existsSync(paths.sidecar)) return;
+  await lanes.open({
+    sidecar: paths.sidecar,
+    pools: paths.storagePools,
+    system: [paths.databases, paths.run, paths.devices, paths.networks],
+    plain: [paths.logs, paths.cache],
+    lockFile: join(paths.run, 'lanes.lock'),
+  });
 }
 
 /** Without it programs are started by forking the daemon, which stands still meanwhile: slower, nothing else. */

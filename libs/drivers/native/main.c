@@ -36,6 +36,7 @@ static const struct {
 	{ "idmap", command_idmap },
 	{ "init", command_init },
 	{ "intercept", command_intercept },
+	{ "lane", command_lane },
 	{ "lend", command_lend },
 	{ "monitor", command_monitor },
 	{ "mount", command_mount },

@@ -34,6 +34,7 @@ int command_hook(int argc, char **argv);
 int command_idmap(int argc, char **argv);
 int command_init(int argc, char **argv);
 int command_intercept(int argc, char **argv);
+int command_lane(int argc, char **argv);
 int command_lend(int argc, char **argv);
 int command_monitor(int argc, char **argv);
 int command_mount(int argc, char **argv);

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 
 /** Purpose "TLS client authentication" among the extended key usages of a certificate. */
 const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';

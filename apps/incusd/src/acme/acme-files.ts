@@ -1,7 +1,17 @@
 import { Injectable } from '@nestjs/common';
-import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { KeyPair } from '@incus/drivers/acme/lego.js';
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from '@incus/drivers/host/lanes/blocking.js';
 import { Settings } from '../config/settings.js';
 
 interface Content {

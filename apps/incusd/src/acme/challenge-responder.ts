@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ORDER_MS } from '@incus/drivers/acme/lego.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../clock.js';
 import { parseListenAddress } from '../http/listeners.js';
 import { type Peers, PeersOf } from '../member/peers.js';

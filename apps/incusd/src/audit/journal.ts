@@ -1,5 +1,5 @@
-import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import type { AuditEntry } from '@incus/api/access/audit.js';
+import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, writeSync } from '@incus/drivers/host/lanes/blocking.js';
 
 /**
  * What is not in the database yet, so that a daemon that is killed forgets nothing. A request adds two lines, one when it begins and

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { realpath } from 'node:fs/promises';
 import { dirname, join, basename, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
@@ -21,6 +20,7 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { openOrCreate, openRepository } from '@incus/drivers/restic/restic-upkeep.js';
 import { isWithin } from '@incus/base/paths.js';
+import { realpath } from '@incus/drivers/host/lanes/files.js';
 import { may } from '../access/authorizer.js';
 import type { Caller } from '../access/caller.js';
 import { projectObject } from '../access/entitlements.js';

@@ -1,4 +1,3 @@
-import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { EtcdFolder } from '@incus/cluster/etcd/etcd-folder.js';
@@ -8,6 +7,7 @@ import { exportDatabase } from '@incus/db/export/replica-file.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import { readMemberIn } from '@incus/db/transfer/member-content-file.js';
 import { settingsOfMember } from '@incus/db/transfer/member-settings.js';
+import { existsSync, renameSync, rmSync } from '@incus/drivers/host/lanes/blocking.js';
 import { clock } from '../clock.js';
 import { beginLog } from '../cluster/log/member-log.js';
 import { keptDatabase } from '../cluster/members/kept-content.js';

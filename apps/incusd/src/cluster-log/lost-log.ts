@@ -1,9 +1,9 @@
-import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { identityIn } from '@incus/cluster/runtime/log/inspect.js';
 import { listSegments } from '@incus/cluster/runtime/log/recovery.js';
 import { exportDatabase } from '@incus/db/export/replica-file.js';
+import { existsSync, rmSync } from '@incus/drivers/host/lanes/blocking.js';
 import { type MemberPaths, type Terminal, withMember } from './recovery-commands.js';
 import { restoreDatabase, type RestoreOptions } from './restore-database.js';
 

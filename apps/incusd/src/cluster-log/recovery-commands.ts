@@ -1,4 +1,3 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -12,6 +11,7 @@ import { recordedIndexIn } from '@incus/db/export/replica-file.js';
 import type { RaftMove, RaftNode } from '@incus/db/local/local-store.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import { runAtTerminal } from '@incus/drivers/host/programs/interactive.js';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
 import { clock } from '../clock.js';
 import { isOnEtcd } from '../cluster/log/etcd-engine.js';
 import { logAddressFor } from '../cluster/log/member-log.js';

@@ -1,4 +1,3 @@
-import { mkdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { Fault, invalid } from '@incus/base/fault.js';
@@ -9,6 +8,7 @@ import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import { type ExportedDatabase, type ExportedMember, readExported, restoreReplica } from '@incus/db/export/restored-file.js';
 import { OfflineMember } from '@incus/db/local/offline-member.js';
 import type { GivenUp } from '@incus/db/local/local-store.js';
+import { mkdirSync, rmSync } from '@incus/drivers/host/lanes/blocking.js';
 import { clock } from '../clock.js';
 import { logAddressFor } from '../cluster/log/member-log.js';
 import { loadCertificate, type ServerCertificate } from '../member/certificate.js';

@@ -1,10 +1,10 @@
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { invariant } from '@incus/base/invariant.js';
 import { readExported } from '@incus/db/export/restored-file.js';
 import { storedLogFolder } from '@incus/db/local/local-store.js';
 import { readDatabaseFile } from '@incus/db/transfer/lost-servers.js';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
 import {
   certificateFiles,
   contentMark,

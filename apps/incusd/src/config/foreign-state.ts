@@ -1,6 +1,6 @@
-import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { existsSync, readFileSync } from '@incus/drivers/host/lanes/blocking.js';
 
 /** In the state directory: `lxd-to-incus` keeps its journal there, and the files that `--back` restores. */
 export const TAKEOVER_DIRECTORY = 'takeover';

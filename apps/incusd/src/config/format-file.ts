@@ -1,11 +1,11 @@
 /** `formats.json` records the versions of formats whose own files have no room for one. Releases up to 0.2.0 ignore it. */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import { FIRST_VERSION, requireFormat, type StoredFormat } from '@incus/base/stored-formats.js';
 import { isNoSpace, replaceFile } from '@incus/cluster/runtime/log/files.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 import type { Log } from '../log.js';
 import type { Paths } from './settings.js';
 

@@ -1,5 +1,5 @@
-import { chmod, lstat, mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { chmod, lstat, mkdir } from '@incus/drivers/host/lanes/files.js';
 import type { Paths } from './settings.js';
 
 /** Directories below INCUS_DIR with their modes, as operators and upstream's tests expect them. */

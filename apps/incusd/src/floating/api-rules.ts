@@ -1,8 +1,8 @@
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { type ApiRoute, apiRoute, writeApiRules } from '@incus/drivers/network/floating/address-guard.js';
+import { existsSync, rmSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
 import { Settings } from '../config/settings.js';
 import { API_ADDRESS_KEY } from '../networks/listeners/listener-checks.js';
 import { HttpsListener } from '../server/https-listener.js';

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { imageFingerprintsOnMember, membersOfImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { createReadStream } from '@incus/drivers/host/lanes/streams.js';
 import { ImageFetcher } from '../images/image-fetcher.js';
 import { ImageFileStore } from '../images/image-files.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';

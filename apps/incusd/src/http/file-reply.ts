@@ -1,5 +1,5 @@
-import { type FileHandle, open } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type FileHandle, open } from '@incus/drivers/host/lanes/files.js';
 import { headerText, hijacked, type Reply } from './reply.js';
 
 export interface ServedFile {

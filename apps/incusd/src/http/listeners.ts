@@ -1,4 +1,3 @@
-import { chmod, chown, readFile, rm } from 'node:fs/promises';
 import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
 import { connect, type Server as SocketServer, type Socket } from 'node:net';
@@ -6,6 +5,7 @@ import type { Duplex } from 'node:stream';
 import type { IncomingMessage } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import { parseHostPort } from '@incus/base/host-port.js';
+import { chmod, chown, readFile, rm } from '@incus/drivers/host/lanes/files.js';
 import { type ServerCertificate, tlsOptionsOf } from '../member/certificate.js';
 import { acceptProxies } from './proxy-protocol.js';
 import { startTlsServer } from './start-tls.js';

@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto';
-import { createReadStream, createWriteStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { Inject, Injectable } from '@nestjs/common';
@@ -10,6 +8,8 @@ import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { isWitness, witnessHoldsNo } from '@incus/db/repositories/cluster/witnesses.js';
+import { createReadStream, createWriteStream } from '@incus/drivers/host/lanes/streams.js';
+import { stat } from '@incus/drivers/host/lanes/files.js';
 import { Loop } from '../loop.js';
 import { internalRequest } from '../member/internal-calls.js';
 import { type Peers, PeersOf } from '../member/peers.js';

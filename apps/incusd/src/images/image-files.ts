@@ -1,4 +1,3 @@
-import { chmod, mkdtemp, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
@@ -7,6 +6,7 @@ import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { Settings } from '../config/settings.js';
 import { DaemonFolders } from '../storage/core/daemon-folders.js';
 import { ifPresent, isPresent } from '@incus/drivers/host/files/if-present.js';
+import { chmod, mkdtemp, open, readdir, rename, rm, stat } from '@incus/drivers/host/lanes/files.js';
 
 /** Files of one image on their way in: where they lie now. */
 export interface IncomingFiles {

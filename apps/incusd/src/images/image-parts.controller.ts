@@ -1,11 +1,11 @@
-import { stat } from 'node:fs/promises';
-import { createReadStream } from 'node:fs';
 import { Controller, Inject } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { type AnswerTo, Serves } from '../http/internal-route.js';
 import { hijacked, sync } from '../http/reply.js';
 import type { RequestOf } from '../member/internal-calls.js';
 import { pipeline } from 'node:stream/promises';
+import { stat } from '@incus/drivers/host/lanes/files.js';
+import { createReadStream } from '@incus/drivers/host/lanes/streams.js';
 import { ImageFetcher } from './image-fetcher.js';
 import { ImageFileStore } from './image-files.js';
 

@@ -1,8 +1,8 @@
 import { createHash, X509Certificate } from 'node:crypto';
-import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import type { SecureContextOptions } from 'node:tls';
 import { certificateOwner, selfSignedCertificate } from '@incus/client/self-signed.js';
+import { existsSync, renameSync, rmSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { port } from '../port.js';
 
 /** The certificate this server shows, in PEM, and what identifies it. */

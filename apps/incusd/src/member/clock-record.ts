@@ -1,5 +1,5 @@
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { z } from 'zod';
+import { readFileSync, renameSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
 
 const ClockRecordSchema = z.object({ timeMs: z.number(), boot: z.string(), uptimeMs: z.number() });
 

@@ -1,9 +1,9 @@
-import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { Store } from '@incus/db/store/store.js';
 import { allocateAhead, PIECE_BYTES, ReservedSpace } from '@incus/drivers/host/files/reserved-space.js';
 import { writeInPlace } from '@incus/drivers/host/files/write-in-place.js';
+import { statSync } from '@incus/drivers/host/lanes/blocking.js';
 import { clock } from '../clock.js';
 import type { Log } from '../log.js';
 import { port } from '../port.js';

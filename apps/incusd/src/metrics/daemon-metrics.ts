@@ -1,4 +1,3 @@
-import { readdir, readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import type { LatencyHistogram, LogMeasurements } from '@incus/cluster/ports/replicated-log.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -11,6 +10,7 @@ import { seriesText } from './exposition.js';
 import { HealthMetrics } from './health-metrics.js';
 import { LoopDelay } from './loop-delay.js';
 import { RELEASE } from '@incus/api/server/release.js';
+import { readdir, readFile } from '@incus/drivers/host/lanes/files.js';
 
 /** Seconds: from what a cached answer takes to what an operator calls hanging. */
 const ANSWER_BOUNDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];

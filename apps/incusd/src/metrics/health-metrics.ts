@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto';
-import { statfs } from 'node:fs/promises';
 import { Injectable } from '@nestjs/common';
 import { countNewWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Gauge, type Registry } from 'prom-client';
+import { statfs } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { ServerCertificate, MemberIdentity } from '../member/certificate.js';

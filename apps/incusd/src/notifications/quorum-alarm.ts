@@ -1,10 +1,10 @@
-import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { replaceFile } from '@incus/cluster/runtime/log/files.js';
 import type { NotificationTargetRecord, ReportedFinding } from '@incus/db/repositories/server/notification-targets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { readFile, rm } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { Inject, Injectable } from '@nestjs/common';
 import { publicMessageOf } from '@incus/base/fault.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
@@ -9,6 +8,7 @@ import { findReplica } from '@incus/db/repositories/replication/replicas.reposit
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { DriverFactsService } from '../drivers/driver-facts.service.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { VolumeTrees } from '../replication/core/volume-trees.js';

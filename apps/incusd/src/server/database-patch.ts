@@ -1,9 +1,10 @@
-import { existsSync } from 'node:fs';
-import { cp, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { runSql } from '@incus/db/store/admin-sql.js';
 import type { Store } from '@incus/db/store/store.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { copySmallTree } from '@incus/drivers/host/lanes/copy-tree.js';
+import { readFile, rename, rm } from '@incus/drivers/host/lanes/files.js';
 import type { Paths } from '../config/settings.js';
 import type { Log } from '../log.js';
 
@@ -29,7 +30,7 @@ export async function applyGlobalPatch({ databases, database }: Paths, store: St
 async function backUp(folder: string, to: string, store: Store): Promise<void> {
   store.checkpoint();
   await rm(`${to}.new`, { recursive: true, force: true });
-  await cp(folder, `${to}.new`, { recursive: true, preserveTimestamps: true });
+  await copySmallTree(folder, `${to}.new`);
   await rm(to, { recursive: true, force: true });
   await rename(`${to}.new`, to);
 }

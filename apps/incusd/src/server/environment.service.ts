@@ -1,6 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { release, type as osType } from 'node:os';
-import { readFile } from 'node:fs/promises';
 import { architectureOfNode, supportedArchitectures } from '@incus/api/values/architecture.js';
 import type { ServerEnvironment } from '@incus/api/server/server.js';
 import type { Caller } from '../access/caller.js';
@@ -12,6 +11,7 @@ import { ServerCertificate } from '../member/certificate.js';
 import { HttpsListener } from './https-listener.js';
 import { VERSION } from '../config/version.js';
 import { RELEASE } from '@incus/api/server/release.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 
 /** The `environment` of `GET /1.0`: the host, its drivers and this daemon. */
 @Injectable()

@@ -1,5 +1,5 @@
-import { open } from 'node:fs/promises';
 import { setImmediate as turn } from 'node:timers/promises';
+import { open } from '@incus/drivers/host/lanes/files.js';
 import type { Redactor } from './redactor.js';
 
 /** The size at which a file of the bundle is cut. */

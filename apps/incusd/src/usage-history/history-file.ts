@@ -1,6 +1,5 @@
-import { constants } from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { constants, type FileHandle, open } from '@incus/drivers/host/lanes/files.js';
 import { decodeRow, encodeRow, mergeRows, type Ring, RINGS, type Row, ROW_BYTES, rowIndexOf, rowsOf, type Sample } from './round-robin.js';
 
 /** Adds samples to the averages in all rings, in place and without a sync. Creates the file. */

@@ -1,8 +1,8 @@
-import { statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { Injectable } from '@nestjs/common';
 import type { UsageHistory } from '@incus/api/host/usage.js';
 import { HostUsage } from '@incus/drivers/host/usage/host-usage.js';
+import { statfs } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { LastingFailure } from './lasting-failure.js';

@@ -1,7 +1,7 @@
-import { mkdir, readdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { UsageHistory, UsageRange, UsageSeries } from '@incus/api/host/usage.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { mkdir, readdir, unlink } from '@incus/drivers/host/lanes/files.js';
 import { port } from '../port.js';
 import { readRows, writeSamples } from './history-file.js';
 import { mergeRows, RINGS, rowsOf, type Sample, SERIES, stepAt } from './round-robin.js';

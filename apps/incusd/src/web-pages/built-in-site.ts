@@ -1,8 +1,8 @@
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { notFound } from '@incus/base/fault.js';
+import { createReadStream } from '@incus/drivers/host/lanes/streams.js';
+import { stat } from '@incus/drivers/host/lanes/files.js';
 import { raw, type Reply } from '../http/reply.js';
 import { contentTypeOf } from './content-types.js';
 import { ALWAYS_ASK, INDEX, kindOf, type Site, staysInside } from './site.js';

@@ -1,6 +1,6 @@
-import { stat } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
+import { stat } from '@incus/drivers/host/lanes/files.js';
 import type { Reply } from '../http/reply.js';
 
 /** A directory of static pages, as browsers get them. */

@@ -1,10 +1,10 @@
 /** Gets a certificate from an ACME CA with the program `lego`. */
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { type Confinement, pathsIn } from '../host/programs/confinement.js';
 import { type ProcessResult, run } from '../host/programs/process.js';
+import { mkdir, readdir, readFile, rm } from '../host/lanes/files.js';
 
 export type Challenge =
   /** lego writes the answers to `.well-known/acme-challenge/` in `webRoot`, and the caller serves them. */

@@ -1,6 +1,6 @@
-import { type FileHandle, open } from 'node:fs/promises';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { dataRanges } from '../host/files/data-ranges.js';
+import { type FileHandle, open } from '../host/lanes/files.js';
 import { bytesOfDisk, type VolumeDisk } from './disk-file.js';
 import { SparseWriter } from './sparse-writer.js';
 
@@ -30,7 +30,7 @@ export async function* allPieces(disk: FileHandle, from = 0, to = Number.MAX_SAF
 }
 
 export async function* fullPieces(disk: FileHandle, size: number): AsyncGenerator<Piece> {
-  for (const { start, end } of dataRanges(disk.fd, size))
+  for await (const { start, end } of dataRanges(disk, size))
     for await (const piece of allPieces(disk, start, end)) if (!isEmpty(piece.data)) yield piece;
 }
 

@@ -1,10 +1,9 @@
-import { constants } from 'node:fs';
-import { lstat, open, realpath, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { bytesOf } from '../host/disks/block-device.js';
 import { ifPresent } from '../host/files/if-present.js';
+import { constants, lstat, open, realpath, rm, stat } from '../host/lanes/files.js';
 
 /** Disks of volumes: of VMs, and of the content types `block` and `iso`. */
 

@@ -1,6 +1,5 @@
-import type { FileHandle } from 'node:fs/promises';
 import { bytesOf, chunkBytesOf, THIN_CHUNK_BYTES_MIN } from '../host/disks/block-device.js';
-import { libc } from '../host/libc.js';
+import type { FileHandle } from '../host/lanes/files.js';
 import type { Piece } from './disk-content.js';
 import { SparseWriter } from './sparse-writer.js';
 
@@ -32,7 +31,7 @@ export class DiskPatcher {
 
   async write(at: number, data: Buffer): Promise<void> {
     if (this.device === undefined) {
-      if (!isZero(data) || !(await libc().punchHole(this.handle.fd, at, data.length))) await this.writeAll(at, data);
+      if (!isZero(data) || !(await this.handle.punchHole(at, data.length))) await this.writeAll(at, data);
       return;
     }
     // In a thin pool that does not zero new chunks, the rest of a chunk would show the data of a deleted volume.

@@ -1,7 +1,7 @@
-import { open } from 'node:fs/promises';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { dataRanges } from '../host/files/data-ranges.js';
+import { open } from '../host/lanes/files.js';
 import { BlockSet } from './changes/block-set.js';
 import type { Mark } from './changes/record-files.js';
 import { bytesOfDisk } from './disk-file.js';
@@ -28,7 +28,7 @@ export async function openFileView(path: string, since?: Mark): Promise<DiskView
     async *data(): AsyncGenerator<ByteRange> {
       let count = 0;
       requireOpen();
-      for (const range of dataRanges(file.fd, bytes)) {
+      for await (const range of dataRanges(file, bytes)) {
         yield range;
         if (++count % RANGES_AT_ONCE === 0) await turn();
         requireOpen();

@@ -1,4 +1,4 @@
-import { open } from 'node:fs/promises';
+import { open } from '../host/lanes/files.js';
 
 /** Makes all earlier writes to the file survive a power cut. */
 export async function flushFile(path: string): Promise<void> {

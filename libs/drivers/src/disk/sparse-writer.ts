@@ -1,7 +1,5 @@
-import { constants } from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
 import { bytesOf, chunkBytesOf } from '../host/disks/block-device.js';
-import { libc } from '../host/libc.js';
+import { constants, type FileHandle, open } from '../host/lanes/files.js';
 
 /** Zeros are recognised in blocks of this size. */
 const BLOCK_BYTES = 4096;
@@ -80,7 +78,7 @@ export class SparseWriter {
   }
 
   private async erase(from: number, to: number): Promise<void> {
-    if (!this.isFile || !(await libc().punchHole(this.handle.fd, from, to - from))) await this.writeZeros(from, to);
+    if (!this.isFile || !(await this.handle.punchHole(from, to - from))) await this.writeZeros(from, to);
   }
 
   private async writeZeros(from: number, to: number): Promise<void> {

@@ -1,7 +1,7 @@
-import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
+import { existsSync } from '../host/lanes/blocking.js';
 import type { Answer, Request } from './protocol.js';
 import { type Document, READERS, type Readers } from './readers.js';
 

@@ -45,12 +45,8 @@ export interface Libc {
   punchHole(fd: number, at: number, bytes: number): Promise<boolean>;
   /** Gives a file blocks behind its end, which keeps its length. @returns Whether it worked. */
   allocateAhead(fd: number, length: number, bytes: number): boolean;
-  /** In a thread of its own. @returns Whether it worked; why not, nobody can tell. */
-  mount(source: string, path: string, type: string): Promise<boolean>;
-  /** As {@link mount}, for a read-only bind mount. After a failure, a writable one may be there. */
-  bindReadOnly(source: string, path: string): Promise<boolean>;
-  /** As {@link mount}. With `lazily`, what is in use goes when its last user does. */
-  unmount(path: string, lazily: boolean): Promise<boolean>;
+  /** Whether a file of the kernel has signalled a change since this was last asked. */
+  hasEvent(fd: number): boolean;
 }
 
 const AF_UNIX = 1;
@@ -62,11 +58,7 @@ const MSG_NOSIGNAL = 0x4000;
 const F_DUPFD_CLOEXEC = 1030;
 const F_SETFL = 4;
 const EMSGSIZE = 90;
-const MNT_DETACH = 2;
-const MS_RDONLY = 1;
-const MS_REMOUNT = 32;
-const MS_BIND = 4096;
-const UMOUNT_NOFOLLOW = 8;
+const POLLPRI = 2;
 const ENXIO = 6;
 /** The same on all architectures. glibc has functions for them only since 2.36. */
 const [SYS_PIDFD_OPEN, SYS_PIDFD_GETFD] = [434, 438];
@@ -99,19 +91,15 @@ export function libc(): Libc {
   });
   const sendmsg = self.func('sendmsg', 'long', ['int', koffi.pointer(header), 'int']);
   const exitNow = self.func('_exit', 'void', ['int']);
-  const mount = self.func('mount', 'int', ['str', 'str', 'str', 'unsigned long', 'str']);
-  const unmount = self.func('umount2', 'int', ['str', 'int']);
+  const poll = self.func('poll', 'int', ['int32_t *', 'unsigned long', 'int']);
   const allocate = self.func('fallocate', 'int', ['int', 'int', 'int64_t', 'int64_t']);
-  const inThread = (call: typeof mount, ...values: unknown[]): Promise<boolean> =>
+  const inThread = (call: typeof allocate, ...values: unknown[]): Promise<boolean> =>
     new Promise((resolve) => call.async(...values, (error: unknown, result: number) => resolve(error === null && result === 0)));
   bound = {
     allocate: (fd, bytes) => inThread(allocate, fd, 0, 0, bytes),
     punchHole: (fd, at, bytes) => inThread(allocate, fd, FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE, at, bytes),
     allocateAhead: (fd, length, bytes) => allocate(fd, FALLOC_FL_KEEP_SIZE, length, bytes) === 0,
-    mount: (source, path, type) => inThread(mount, source, path, type, 0, ''),
-    bindReadOnly: async (source, path) =>
-      (await inThread(mount, source, path, '', MS_BIND, '')) && inThread(mount, '', path, '', MS_REMOUNT | MS_BIND | MS_RDONLY, ''),
-    unmount: (path, lazily) => inThread(unmount, path, UMOUNT_NOFOLLOW | (lazily ? MNT_DETACH : 0)),
+    hasEvent: (fd) => poll(Int32Array.of(fd, endianness() === 'LE' ? POLLPRI : POLLPRI << 16), 1, 0) !== 0,
     exitNow: (status) => void exitNow(status),
     getsockopt: (fd, level, name, value) => (getsockopt(fd, level, name, value, [value.length]) === 0 ? 0 : koffi.errno()),
     setsockopt: (fd, level, name, value) => (setsockopt(fd, level, name, value, value.length) === 0 ? 0 : koffi.errno()),

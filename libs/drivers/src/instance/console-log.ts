@@ -1,5 +1,5 @@
-import { open, rm, truncate } from 'node:fs/promises';
 import { ifPresent } from '../host/files/if-present.js';
+import { open, rm, truncate } from '../host/lanes/files.js';
 
 /** Console output kept per instance, in bytes. As with LXC's size `auto`, it is a file of half this size and one rotated file. */
 export const CONSOLE_LOG_MAX = 128 * 1024;

@@ -2,12 +2,12 @@
  * The limits of recorded output. All recordings of an instance share a directory, in which one file has the bytes that they may still write.
  * `native/record.c` follows the same rules for containers, also while no daemon runs.
  */
-import { closeSync, constants, fstatSync, openSync, readSync, writeFileSync, writeSync } from 'node:fs';
-import { mkdir, open, readdir, rm, stat, truncate } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { ifPresent } from '../host/files/if-present.js';
+import { closeSync, fstatSync, openSync, readSync, writeFileSync, writeSync } from '../host/lanes/blocking.js';
+import { constants, mkdir, open, readdir, rm, stat, truncate } from '../host/lanes/files.js';
 
 const MIB = 1024 ** 2;
 export const RECORDED = { fileBytes: 16 * MIB, instanceBytes: 64 * MIB, files: 1000 } as const;

@@ -1,7 +1,7 @@
-import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ProcessIdentity } from '../host/kernel/detached.js';
 import { readSmallFile } from '../host/files/if-present.js';
+import { renameSync, writeFileSync } from '../host/lanes/blocking.js';
 
 /** The processes of a running instance. For a container, `incus-sidecar hook … start` records them. */
 export interface RunRecord {

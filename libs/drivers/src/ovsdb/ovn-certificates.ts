@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { readFileSync } from '../host/lanes/blocking.js';
 import type { OvsdbRemote } from './ovsdb-connection.js';
 
 type Certificates = NonNullable<OvsdbRemote['tls']>;

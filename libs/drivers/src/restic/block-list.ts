@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import type { ByteRange, DiskView } from '../disk/disk-view.js';
 import { ifPresent } from '../host/files/if-present.js';
+import { mkdir, readFile, rename, writeFile } from '../host/lanes/files.js';
 import { jsonOf } from './restic-complaints.js';
 
 const ID_BYTES = 32;
@@ -70,7 +70,7 @@ export class BlockList {
   async save(path: string, mark: string): Promise<void> {
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });
     const header = JSON.stringify({ bytes: this.bytes, mark, sum: digest(this.ids).toString('hex') });
-    await writeFile(`${path}.new`, [`${header}\n`, this.ids], { mode: 0o600 });
+    await writeFile(`${path}.new`, Buffer.concat([Buffer.from(`${header}\n`), this.ids]), { mode: 0o600 });
     await rename(`${path}.new`, path);
   }
 

@@ -1,8 +1,8 @@
-import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { findProgram } from '../host/programs/find-program.js';
 import { run } from '../host/programs/process.js';
+import { existsSync } from '../host/lanes/blocking.js';
 
 /** Before it, restic reports success after some failed restores and changes of tags. */
 const OLDEST = '0.17.2';

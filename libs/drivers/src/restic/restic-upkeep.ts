@@ -1,8 +1,8 @@
-import { lstat, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { KeepRule } from '@incus/api/values/keep-policy.js';
 import { ifPresent } from '../host/files/if-present.js';
+import { lstat, rm, writeFile } from '../host/lanes/files.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
 import { failedBy, ResticFault } from './restic-complaints.js';
 import { inTime, LIST_BYTES_MAX, type SnapshotLabels } from './restic-snapshots.js';

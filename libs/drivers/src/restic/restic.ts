@@ -1,4 +1,3 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
@@ -9,6 +8,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '../host/files/if-present.js';
 import type { Confinement } from '../host/programs/confinement.js';
 import { start } from '../host/programs/process.js';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from '../host/lanes/files.js';
 import { complaintOf, Complaints, failedBy, ResticFault, Retries } from './restic-complaints.js';
 import { resticConfinement } from './restic-confinement.js';
 import type { ResticProgram } from './restic-program.js';

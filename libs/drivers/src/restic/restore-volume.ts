@@ -1,10 +1,10 @@
-import { rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
 import { fillDisk, inOrder } from '../disk/disk-content.js';
 import { DISK_FILE, type VolumeDisk } from '../disk/disk-file.js';
 import { DESCRIPTION_BYTES_MAX } from '../documents/backup-index.js';
+import { rm } from '../host/lanes/files.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
 import { failedBy, jsonOf, LongPaths } from './restic-complaints.js';
 import { isAtLeast } from './restic-program.js';

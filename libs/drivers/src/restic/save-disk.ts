@@ -1,9 +1,9 @@
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as breathe } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { DISK_FILE } from '../disk/disk-file.js';
 import type { DiskView } from '../disk/disk-view.js';
+import { rm } from '../host/lanes/files.js';
 import { BLOCK_BYTES_MAX, type BlockList } from './block-list.js';
 import { eachLine, type Restic } from './restic.js';
 import type { SavedSnapshot, SaveOrder } from './save-files.js';

@@ -1,6 +1,6 @@
-import { statfs } from 'node:fs/promises';
 import { z } from 'zod';
 import { Fault } from '@incus/base/fault.js';
+import { statfs } from '../host/lanes/files.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
 import { jsonOf, LongPaths, ResticFault } from './restic-complaints.js';
 import { type SnapshotLabels, type SnapshotSizes, SummarySchema } from './restic-snapshots.js';

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
+import { writeFile } from '../host/lanes/files.js';
 import { eachLine, type Restic, type ResticRun } from './restic.js';
 import { jsonOf } from './restic-complaints.js';
 import { dump } from './restore-volume.js';

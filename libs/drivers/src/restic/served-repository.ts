@@ -4,11 +4,11 @@
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { open } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate as breathe } from 'node:timers/promises';
+import { open } from '../host/lanes/files.js';
 import { SEAL_BYTES, ThrowawayKey } from './restic-sealing.js';
 
 type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>;
@@ -80,7 +80,7 @@ export class ServedRepository {
       await directory.close();
     };
     try {
-      await once(server.listen(`/proc/self/fd/${directory.fd}/${SOCKET}`), 'listening');
+      await once(server.listen(`${directory.path}/${SOCKET}`), 'listening');
     } catch (error) {
       await end();
       throw error;

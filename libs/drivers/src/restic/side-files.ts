@@ -1,9 +1,8 @@
-import { constants } from 'node:fs';
-import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { DISK_FILE } from '../disk/disk-file.js';
 import { ifPresent } from '../host/files/if-present.js';
+import { constants, lstat, readdir, readFile, readlink } from '../host/lanes/files.js';
 import type { TreeEntry } from './served-tree.js';
 
 /** The disk is read separately, and a backup has no saved memory. The daemon writes `backup.yaml` and the agent's `config` anew. */

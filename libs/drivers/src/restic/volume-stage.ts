@@ -1,6 +1,6 @@
-import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { READS_TREES, WRITES_TREES } from '../host/programs/confinement.js';
+import { mkdir, writeFile } from '../host/lanes/files.js';
 import type { Restic, ResticRun } from './restic.js';
 
 /** Every snapshot has these two at its top: the description in the format of Incus' backups, and the volume's directory. */

@@ -1,4 +1,3 @@
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { withEnvironment } from '@incus/client/web/proxy.js';
@@ -6,6 +5,7 @@ import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/back
 import type { Store } from '@incus/db/store/store.js';
 import { Restic } from '@incus/drivers/restic/restic.js';
 import { findRestic, type ResticProgram } from '@incus/drivers/restic/restic-program.js';
+import { rm } from '@incus/drivers/host/lanes/files.js';
 import type { Caller } from '../../access/caller.js';
 import { requireRights } from '../../access/commit-rights.js';
 import { configuredProxies } from '../../config/outgoing-calls.js';

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invariant } from '@incus/base/invariant.js';
@@ -13,6 +12,7 @@ import { saveDisk, StaleBlockList } from '@incus/drivers/restic/save-disk.js';
 import type { SavedSnapshot } from '@incus/drivers/restic/save-files.js';
 import type { TreeEntry } from '@incus/drivers/restic/served-tree.js';
 import { readSideFiles } from '@incus/drivers/restic/side-files.js';
+import { readdir, rm } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

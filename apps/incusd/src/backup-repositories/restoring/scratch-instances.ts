@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
@@ -16,6 +15,7 @@ import { StorageVolumesService } from '../../storage/custom-volumes/storage-volu
 import { StoreOf } from '../../store.port.js';
 import { isScratch } from '../core/subjects.js';
 import { syncDirectory } from '@incus/drivers/storage/trees/durable.js';
+import { mkdir, readdir, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
 
 /** For what the daemon does by itself in a project. The project's limits and restrictions still hold. */
 export const daemonIn = (project: string, signal: AbortSignal = new AbortController().signal): Caller => ({

@@ -1,10 +1,10 @@
-import { readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { listSnapshots } from '@incus/drivers/restic/restic-snapshots.js';
 import { VOLUME_NAME } from '@incus/drivers/restic/volume-stage.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import type { OwnSettings } from '../../member/internal-calls.js';

@@ -1,4 +1,3 @@
-import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
@@ -6,6 +5,7 @@ import type { BackupRecoveryPost, RecoveryNotices } from '@incus/api/storage/bac
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { restoreVolume } from '@incus/drivers/restic/restore-volume.js';
+import { mkdir, open, readdir, rename, rm } from '@incus/drivers/host/lanes/files.js';
 import type { Caller } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
 import type { Operation } from '../../operations/operation.js';

@@ -1,4 +1,3 @@
-import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { lineageOf } from '@incus/base/lineage.js';
@@ -6,6 +5,7 @@ import { recordCertificate } from '@incus/db/export/exported-certificate.js';
 import type { Store } from '@incus/db/store/store.js';
 import { copyReplica } from '@incus/db/transfer/lost-servers.js';
 import { type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
+import { mkdir, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';
 import { replaceCertificate, ServerCertificate } from '../../member/certificate.js';

@@ -1,4 +1,3 @@
-import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, faultFrom } from '@incus/base/fault.js';
@@ -11,6 +10,7 @@ import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { prepareForSuccessor, readDatabaseFile, upgradeDatabaseFile } from '@incus/db/transfer/lost-servers.js';
+import { readFile, writeFile } from '@incus/drivers/host/lanes/files.js';
 import type { Caller } from '../../access/caller.js';
 import { clock } from '../../clock.js';
 import { Settings } from '../../config/settings.js';

@@ -1,4 +1,3 @@
-import { mkdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid, messageOf } from '@incus/base/fault.js';
 import { STORED_FORMATS } from '@incus/base/stored-formats.js';
@@ -9,6 +8,7 @@ import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/st
 import { runOk } from '@incus/drivers/host/programs/process.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
+import { mkdir } from '@incus/drivers/host/lanes/files.js';
 import { writeFormatFile } from '../../config/format-file.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { walkKeys } from '../objects/key-walk.js';

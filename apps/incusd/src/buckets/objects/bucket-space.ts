@@ -1,8 +1,8 @@
-import { lstat, opendir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatByteSizeIec } from '@incus/api/values/units.js';
 import { atOnce } from '@incus/base/at-once.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { lstat, opendir } from '@incus/drivers/host/lanes/files.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { isMetaFile } from './object-names.js';
 

@@ -1,6 +1,6 @@
-import { lstat, opendir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { lstat, opendir } from '@incus/drivers/host/lanes/files.js';
 import { textOf } from '../protocol/s3-request.js';
 import { isMetaFile, keyError, META, TEMPORARY, UPLOADS } from './object-names.js';
 import { isReal } from './plain-files.js';

@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { readdir } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import { type ChecksumType, JoinedChecksum, type ObjectChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';

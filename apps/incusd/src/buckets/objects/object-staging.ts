@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { lstat, mkdir, open, readdir, rename, rm } from '@incus/drivers/host/lanes/files.js';
 import { type Algorithm, type Digest, digestOf, type ObjectChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { MetaSchema, type ObjectMeta, parseStored } from './object-meta.js';

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Locks } from '@incus/base/locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import { checkFormatFile, FORMAT_FILE } from '../../config/format-file.js';
 import { DamagedObject, notInS3, S3Error } from '../protocol/s3-error.js';

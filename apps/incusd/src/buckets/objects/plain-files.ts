@@ -1,8 +1,7 @@
-import { constants, type Stats } from 'node:fs';
-import { type FileHandle, lstat, open, realpath } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { constants, type FileHandle, lstat, open, realpath, type Stats } from '@incus/drivers/host/lanes/files.js';
 
 /** File access that follows no links. Tenants cannot create one, but a pool that was recovered or taken over may hold anything. */
 
@@ -37,7 +36,7 @@ export async function readSmall(path: string): Promise<string | undefined> {
   if (stats?.isFile() !== true || stats.size > SMALL_BYTES_MAX) return undefined;
   const handle = await ifPresent(open(path, constants.O_RDONLY | constants.O_NOFOLLOW));
   try {
-    return await handle?.readFile('utf8');
+    return (await handle?.readFile())?.toString();
   } finally {
     await handle?.close();
   }

@@ -1,7 +1,7 @@
-import { lstat, opendir } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { isWithin } from '@incus/base/paths.js';
+import { lstat, opendir } from '@incus/drivers/host/lanes/files.js';
 import { bytesOf } from '../protocol/s3-request.js';
 import { FOLDER_FILE, isMetaFile } from './object-names.js';
 

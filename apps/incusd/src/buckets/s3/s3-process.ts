@@ -1,8 +1,8 @@
-import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '@incus/base/fault.js';
 import { ConfinedServer, type LentDirectory } from '@incus/drivers/host/kernel/confined-server.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { within } from '../../deadline.js';
 import type { Log } from '../../log.js';
 import { Loop } from '../../loop.js';

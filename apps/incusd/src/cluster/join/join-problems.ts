@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { statfs } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import type { ClusterMemberConfigKey } from '@incus/api/cluster/cluster.js';
@@ -11,6 +9,8 @@ import type { OwnParts } from './own-parts.js';
 import { whyUnreachable } from './reachability.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { statfs } from '@incus/drivers/host/lanes/files.js';
 
 /** The initial size of the cluster log. The database and one snapshot of it need space, too. */
 const LOG_BYTES = 64 * 1024 * 1024;

@@ -1,10 +1,10 @@
-import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import type { ConnectEtcd } from '@incus/cluster/etcd/etcd-api.js';
 import type { EtcdFolder } from '@incus/cluster/etcd/etcd-folder.js';
 import type { EtcdLog, EtcdLogOptions } from '@incus/cluster/etcd/etcd-log.js';
 import { freshId } from '@incus/cluster/runtime/raft-log.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 
 /** The name of a log's directory says which engine it belongs to, so `local.db` needs no column for that. */
 const ETCD_FOLDER = 'etcd-';

@@ -1,5 +1,4 @@
 import { Injectable } from '@nestjs/common';
-import { rm, stat } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { Undo } from '@incus/base/undo.js';
@@ -10,6 +9,7 @@ import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import type { LocalStore, LogPlace } from '@incus/db/local/local-store.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type MemberContent, readServerContent } from '@incus/db/transfer/member-content.js';
+import { rm, stat } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';
 import type { Admission } from '../../member/joining-messages.js';

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { rm } from 'node:fs/promises';
+import { rm } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import {
   clusterFiles,

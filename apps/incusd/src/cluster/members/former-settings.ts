@@ -1,11 +1,11 @@
-import { existsSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { listFormerNodes } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
 import { type MemberSettings, restoreMemberSettings } from '@incus/db/transfer/member-settings.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { readFile, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
 import type { Paths } from '../../config/settings.js';
 import { rejoinNotices } from './settings-notices.js';
 

@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { readMemberIn } from '@incus/db/transfer/member-content-file.js';
@@ -7,6 +5,8 @@ import { type MemberContent, putOwnContent, putSurroundings, readMemberContent }
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { type MemberSettings, settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import type { Store } from '@incus/db/store/store.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { rm } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import type { Paths } from '../../config/settings.js';
 import type { Log } from '../../log.js';

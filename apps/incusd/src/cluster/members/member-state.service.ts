@@ -1,10 +1,10 @@
-import { readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { ClusterMemberState, ClusterMemberSysInfo } from '@incus/api/cluster/cluster.js';
 import type { StoragePoolState } from '@incus/api/storage/storage-pool.js';
 import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoragePoolsService } from '../../storage/pools/storage-pools.service.js';
 import { StoreOf } from '../../store.port.js';

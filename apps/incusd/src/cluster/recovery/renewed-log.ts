@@ -1,5 +1,3 @@
-import { existsSync, readFileSync } from 'node:fs';
-import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { EtcdFolder } from '@incus/cluster/etcd/etcd-folder.js';
@@ -7,6 +5,8 @@ import { memberId } from '@incus/cluster/raft/types.js';
 import { MemberDisk } from '@incus/cluster/runtime/log/member-disk.js';
 import { freshId } from '@incus/cluster/runtime/raft-log.js';
 import type { LocalStore, LogPlace } from '@incus/db/local/local-store.js';
+import { existsSync, readFileSync } from '@incus/drivers/host/lanes/blocking.js';
+import { rename, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
 import type { Paths } from '../../config/settings.js';
 import type { Log } from '../../log.js';
 import { clusterFiles, loadCertificate, type ServerCertificate } from '../../member/certificate.js';

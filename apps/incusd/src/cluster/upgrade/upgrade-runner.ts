@@ -1,10 +1,10 @@
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { UpgradeCommand } from '@incus/api/cluster/upgrade.js';
 import { inspectProcess, isRunning, startDetached } from '@incus/drivers/host/kernel/detached.js';
+import { existsSync, readFileSync, rmSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
+import { open } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 

@@ -1,5 +1,5 @@
-import { open, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { open, rm, statfs } from '@incus/drivers/host/lanes/files.js';
 import type { DiskFacts } from '../../member/member-facts.js';
 
 const WRITES = 3;

@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import type * as WebAuthn from './webauthn.js';
 
 /** The build puts the library into a file beside the daemon. The module's name is a variable, so that the bundler leaves it out. */

@@ -1,4 +1,3 @@
-import { statSync } from 'node:fs';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, messageOf, notImplemented } from '@incus/base/fault.js';
 import type { DeviceContext, NetworkFacts } from '@incus/api/devices/device-context.js';
@@ -28,6 +27,7 @@ import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../../store.port.js';
 import { requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
+import { statSync } from '@incus/drivers/host/lanes/blocking.js';
 import { withCheckAsOwnKeys } from '../oci/health-check-keys.js';
 
 /** Instance keys that would have no effect. They are refused, because they promise a protection or a permission. */

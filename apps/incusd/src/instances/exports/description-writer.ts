@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
 import { isMissing } from '@incus/drivers/host/files/if-present.js';
+import { open, rename, rm } from '@incus/drivers/host/lanes/files.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';

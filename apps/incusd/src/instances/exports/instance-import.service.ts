@@ -1,4 +1,3 @@
-import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
@@ -18,6 +17,7 @@ import { type ImportOptions, type ImportPlan, ImportPlanner } from './import-pla
 import { LAYOUTS } from './instance-export-kind.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
+import { lstat } from '@incus/drivers/host/lanes/files.js';
 import type { ArrivingVolume } from '../../storage/dependents/dependent-arrivals.js';
 
 /** `POST /1.0/instances` with a backup as its body. */

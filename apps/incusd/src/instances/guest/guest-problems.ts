@@ -1,4 +1,3 @@
-import { appendFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -7,6 +6,7 @@ import type { Store } from '@incus/db/store/store.js';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
 import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
+import { appendFile } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { Log } from '../../log.js';

@@ -1,4 +1,3 @@
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notImplemented } from '@incus/base/fault.js';
@@ -9,6 +8,7 @@ import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/dri
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
 import { isPresent } from '@incus/drivers/host/files/if-present.js';
+import { rm } from '@incus/drivers/host/lanes/files.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { runningSpec } from '../spec/running-spec.js';

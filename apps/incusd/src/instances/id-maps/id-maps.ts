@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
@@ -11,6 +10,7 @@ import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { isMissing } from '@incus/drivers/host/files/if-present.js';
+import { readFileSync } from '@incus/drivers/host/lanes/blocking.js';
 import { mergeRawIdmap } from './id-map-merge.js';
 import { isPrivileged } from '../core/security-keys.js';
 import { idmapOf } from './id-map-json.js';

@@ -1,9 +1,9 @@
-import { existsSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import type { ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { networkFacts } from '../../networks/nics/network-facts.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import type { NicTarget, NicTargets } from './map-nics.js';

@@ -1,4 +1,3 @@
-import { readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notFound } from '@incus/base/fault.js';
@@ -8,6 +7,7 @@ import { findInstance, type InstanceRecord, listInstanceNames } from '@incus/db/
 import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { removeRecording } from '@incus/drivers/instance/recorded-output.js';
+import { readdir, rename, rm, stat } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import { clock } from '../../clock.js';

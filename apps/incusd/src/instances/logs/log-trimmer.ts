@@ -1,10 +1,10 @@
-import { readdirSync, statSync } from 'node:fs';
-import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { ifPresent, isMissing } from '@incus/drivers/host/files/if-present.js';
 import { OUTPUT_DIRECTORY } from '@incus/drivers/instance/lxc/output-log.js';
+import { readdirSync, statSync } from '@incus/drivers/host/lanes/blocking.js';
+import { open, readdir } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';

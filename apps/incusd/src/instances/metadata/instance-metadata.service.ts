@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { chmod, lstat, mkdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { sorted } from '@incus/api/values/etag.js';
@@ -12,6 +11,7 @@ import { imageMetadataYaml } from '@incus/drivers/image/packing/image-pack.js';
 import type { WrittenMetadata } from '@incus/drivers/documents/metadata-yaml.js';
 import { METADATA_BYTES_MAX } from '@incus/drivers/image/template/templates.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { chmod, lstat, mkdir } from '@incus/drivers/host/lanes/files.js';
 import type { Caller } from '../../access/caller.js';
 import { type EventHub, EventHubOf, lifecycleEvent } from '../../events/event-hub.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';

@@ -1,11 +1,10 @@
-import { constants } from 'node:fs';
-import { open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { readDocument } from '@incus/drivers/documents/read-document.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents/backup-index.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import { constants, open, stat } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import type { UsablePool } from '../../storage/core/usable-pool.js';
 import { DESCRIPTION_FILE } from '../exports/description-writer.js';

@@ -1,4 +1,3 @@
-import { lstat, rmdir } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -21,6 +20,7 @@ import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js
 import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import { checkLayout } from '@incus/drivers/storage/layout/layout-check.js';
+import { lstat, rmdir } from '@incus/drivers/host/lanes/files.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { capabilitiesOf, type UsablePool } from '../../storage/core/usable-pool.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';

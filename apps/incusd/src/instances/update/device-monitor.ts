@@ -1,10 +1,11 @@
-import { type FSWatcher, readdirSync, type Stats, statSync, watch } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isFileEntry } from '@incus/drivers/host/devices/udev-files.js';
 import { isMissing } from '@incus/drivers/host/files/if-present.js';
+import { type FSWatcher, readdirSync, statSync, watch } from '@incus/drivers/host/lanes/blocking.js';
+import type { Stats } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';

@@ -1,10 +1,10 @@
-import { existsSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 
 /** Whether two networks conflict. A network without a VLAN takes the whole interface. */
 const sharesInterface = (a: ConfigMap, b: ConfigMap): boolean =>

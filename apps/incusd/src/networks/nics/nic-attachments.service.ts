@@ -1,5 +1,3 @@
-import { readFile } from 'node:fs/promises';
-import { existsSync } from 'node:fs';
 import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
@@ -29,6 +27,8 @@ import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network
 import { NetworkSpecs } from '../reconcile/network-specs.js';
 import { OvnSettings } from '../ovn/ovn-settings.js';
 import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 
 type Device = Readonly<Record<string, string>>;
 

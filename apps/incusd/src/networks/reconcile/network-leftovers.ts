@@ -1,6 +1,6 @@
-import { readdir } from 'node:fs/promises';
 import { Injectable } from '@nestjs/common';
 import { networkNameError } from '@incus/api/values/names.js';
+import { readdir } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';

@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { getNetworkType } from '@incus/drivers/network/registry.js';
+import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { parseHostPort } from '@incus/base/host-port.js';
 import { listItems } from '@incus/api/values/go-text.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import type { Channel } from './channel.js';
 import { textOf, titleOf } from './notification-text.js';
 import type * as Smtp from './smtp.js';

@@ -1,7 +1,7 @@
-import { appendFileSync, existsSync, mkdirSync, readdirSync } from 'node:fs';
-import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ConfirmedMs } from '@incus/base/clock.js';
+import { appendFileSync, existsSync, mkdirSync, readdirSync } from '@incus/drivers/host/lanes/blocking.js';
+import { readdir, readFile, rm, stat } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 

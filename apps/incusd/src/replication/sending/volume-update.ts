@@ -1,4 +1,3 @@
-import { mkdir, rm } from 'node:fs/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { CopiedVolume } from '@incus/db/repositories/replication/replicas.repository.js';
@@ -6,6 +5,7 @@ import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { copyBesideDisk } from '@incus/drivers/storage/layout/volume-content.js';
 import { FILE_TICK_MS } from '@incus/drivers/storage/transport/doubted-files.js';
+import { mkdir, rm } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../clock.js';
 import type { Held } from '../core/protocol.js';
 import type { ReplicaLink } from '../core/replica-link.js';

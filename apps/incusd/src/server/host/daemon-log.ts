@@ -1,7 +1,7 @@
-import { open } from 'node:fs/promises';
 import type { HostLogEntry } from '@incus/api/host/host.js';
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { open } from '@incus/drivers/host/lanes/files.js';
 import { eventOfLine } from '../../log.js';
 
 const TAIL_BYTES = 512 << 10;

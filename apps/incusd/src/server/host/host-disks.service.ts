@@ -1,4 +1,3 @@
-import { realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import type { DiskSmart, HostDisk } from '@incus/api/host/host.js';
@@ -10,6 +9,7 @@ import { readMounts } from '@incus/drivers/host/disks/mount.js';
 import { readSmart } from '@incus/drivers/host/disks/smart-details.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { atOnce } from '@incus/base/at-once.js';
+import { realpath } from '@incus/drivers/host/lanes/files.js';
 import { DEFAULT_PROJECT, link } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';

@@ -1,4 +1,3 @@
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf, notImplemented } from '@incus/base/fault.js';
@@ -10,6 +9,7 @@ import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.rep
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { readdir, rm } from '@incus/drivers/host/lanes/files.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import type { Place } from '../../changes/records.js';
 import { LocalStoreOf, StoreOf } from '../../store.port.js';

@@ -1,4 +1,3 @@
-import { chmod, chown, lstat, mkdir, readlink, rename, rm, symlink, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom } from '@incus/base/fault.js';
@@ -8,6 +7,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { run } from '@incus/drivers/host/programs/process.js';
 import { TreeCopier } from '@incus/drivers/storage/trees/tree-copy.js';
+import { chmod, chown, lstat, mkdir, readlink, rename, rm, symlink, unlink } from '@incus/drivers/host/lanes/files.js';
 import { Log } from '../../log.js';
 import { LocalStoreOf } from '../../store.port.js';
 import { type DaemonFolder, DaemonFolders } from '../core/daemon-folders.js';

@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { OrderedLocks } from '../../changes/ordered-locks.js';
@@ -9,6 +8,7 @@ import type { ExportPlace } from '../core/export-place.js';
 import { isInstanceOwner, type OwnerKey } from '../core/owner-key.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { conflict } from '@incus/base/fault.js';
+import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from '@incus/drivers/host/lanes/files.js';
 
 /** Prefix of temporary files for imports and exports, as in Incus. */
 const WORKING_PREFIX = 'incus_backup_';

@@ -1,4 +1,3 @@
-import { rm, stat } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -20,6 +19,7 @@ import { admitFiles } from '@incus/db/repositories/admission/stored-files.js';
 import { countWritten } from '@incus/drivers/image/archive/disk-room.js';
 import { DiskClaims } from '../core/disk-claims.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { rm, stat } from '@incus/drivers/host/lanes/files.js';
 import type { FoundExport } from './list-exports.js';
 
 /** A backup that a client asks for. */

@@ -1,8 +1,8 @@
-import { rm } from 'node:fs/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { EVERYDAY, Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
 import type { BackupTarget } from '@incus/api/values/backup-target.js';
 import type { Store } from '@incus/db/store/store.js';
+import { rm } from '@incus/drivers/host/lanes/files.js';
 import type { Caller } from '../../access/caller.js';
 import { requireRights } from '../../access/commit-rights.js';
 import { projectWeb } from '../../config/outgoing-calls.js';

@@ -1,9 +1,9 @@
-import { rm } from 'node:fs/promises';
 import { finished, PassThrough, type Readable } from 'node:stream';
 import { invalid } from '@incus/base/fault.js';
 import type { ArrivingFile } from '@incus/drivers/image/archive/arriving-file.js';
 import { ByteSource } from '@incus/drivers/image/archive/byte-source.js';
 import { blocksOf, writeSparse } from '@incus/drivers/image/archive/sparse-file.js';
+import { rm } from '@incus/drivers/host/lanes/files.js';
 import type { DiskClaim } from '../core/disk-claims.js';
 
 /** The body of one request. What is stored of it counts against the project's `limits.disk`. */

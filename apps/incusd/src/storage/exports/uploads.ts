@@ -1,4 +1,3 @@
-import { mkdir, rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
@@ -7,6 +6,7 @@ import type { Operation, OperationSpec } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { ExportFiles } from './export-files.js';
 import type { DiskRoom } from '@incus/drivers/image/archive/disk-room.js';
+import { mkdir, rm } from '@incus/drivers/host/lanes/files.js';
 import { DiskClaims } from '../core/disk-claims.js';
 import { Upload } from './upload.js';
 

@@ -1,4 +1,3 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type BackupIndex, backupIndexYaml } from '@incus/drivers/documents/backup-index.js';
@@ -9,6 +8,7 @@ import type { Fill, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
+import { mkdir, mkdtemp, rm } from '@incus/drivers/host/lanes/files.js';
 import type { UsablePool } from '../core/usable-pool.js';
 import type { PackOrder } from './export-kind.js';
 

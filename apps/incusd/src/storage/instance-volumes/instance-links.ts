@@ -1,6 +1,6 @@
-import { lchownSync, lstatSync, readdirSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
+import { lchownSync, lstatSync, readdirSync, readlinkSync, renameSync, rmSync, symlinkSync } from '@incus/drivers/host/lanes/blocking.js';
 import { Settings } from '../../config/settings.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 

@@ -1,8 +1,8 @@
-import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { unmountBelow } from '@incus/drivers/host/disks/mount.js';
+import { readdir, rmdir } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { KnownPools } from './known-pools.js';

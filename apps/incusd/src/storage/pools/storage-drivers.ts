@@ -1,8 +1,8 @@
-import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
+import { access, constants } from '@incus/drivers/host/lanes/files.js';
 import { port } from '../../port.js';
 
 /** Where tools are looked for: the daemon's own PATH may be a short one. */

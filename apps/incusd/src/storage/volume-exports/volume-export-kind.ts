@@ -1,4 +1,3 @@
-import { createReadStream, createWriteStream } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
@@ -7,6 +6,7 @@ import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories
 import type { Store, View } from '@incus/db/store/store.js';
 import { type BackupLayout, CUSTOM_DISK_LAYOUT, CUSTOM_FILES_LAYOUT } from '@incus/drivers/image/backup/backup-layout.js';
 import { requireDisk } from '@incus/drivers/disk/disk-file.js';
+import { createReadStream, createWriteStream } from '@incus/drivers/host/lanes/streams.js';
 import type { ExportPlace } from '../core/export-place.js';
 import { volumeOwner } from '../core/owner-key.js';
 import type { ExportKind, PackOrder } from '../exports/export-kind.js';

@@ -1,4 +1,3 @@
-import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
@@ -41,6 +40,7 @@ import { layoutOf } from './volume-export-kind.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { Undo } from '@incus/base/undo.js';
+import { stat } from '@incus/drivers/host/lanes/files.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
 import { snapshotTime } from '../snapshots/compare-snapshots.js';

@@ -1,8 +1,7 @@
-import type { BigIntStats } from 'node:fs';
-import { open, readdir, stat } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ifPresent } from '../../host/files/if-present.js';
 import { flushFile } from '../flush-file.js';
+import { type BigIntStats, open, readdir, stat } from '../../host/lanes/files.js';
 
 /** Longer than a step of the kernel's clock for file times, and than one of a file system that stores whole seconds. */
 const TICK_MS = 25;

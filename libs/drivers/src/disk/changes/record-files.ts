@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '../../host/files/if-present.js';
+import { mkdir, open, readdir, readFile, rename, rm, writeFile } from '../../host/lanes/files.js';
 
 /** An instant since which a reader wants to know the changes of a disk. */
 export interface Mark {

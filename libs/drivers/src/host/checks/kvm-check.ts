@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { existsSync } from '../lanes/blocking.js';
+import { readFile } from '../lanes/files.js';
 import { ok, type Outcome, warning } from './host-check.js';
 
 export interface KvmFacts {

@@ -1,10 +1,10 @@
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { gunzipSync } from 'node:zlib';
 import { ok, type Outcome, warning } from './host-check.js';
 import { ifInstalled, ifPresent } from '../files/if-present.js';
 import { run } from '../programs/process.js';
+import { existsSync } from '../lanes/blocking.js';
+import { readFile } from '../lanes/files.js';
 
 /** A kernel module, its option in the kernel's configuration, and what needs it. */
 export type KernelModule = readonly [name: string, option: string, purpose: string];

@@ -1,8 +1,8 @@
-import { writeFile } from 'node:fs/promises';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { loadKernelModules } from '../kernel/kernel.js';
 import { PCI_DEVICES } from '../resources/pci.js';
 import { SysTree } from '../resources/sys-tree.js';
+import { writeFile } from '../lanes/files.js';
 
 /** The kernel's driver for functions that a virtual machine has. */
 const VFIO = 'vfio-pci';

@@ -1,10 +1,10 @@
-import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { isWithin } from '@incus/base/paths.js';
 import { deviceNumber } from '../device-number.js';
 import { type MountEntry, readMounts } from './mount.js';
 import { SysTree } from '../resources/sys-tree.js';
+import { stat } from '../lanes/files.js';
 
 /**
  * Numbers of the disks that hold a file or directory of the host, such as `8:0`.

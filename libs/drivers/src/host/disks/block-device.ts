@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from '../lanes/blocking.js';
 
 /** Major and minor number, as /proc and /sys write them. */
 export function numberOf(device: string): string {

@@ -1,8 +1,7 @@
-import { constants } from 'node:fs';
-import { open } from 'node:fs/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { runOk } from '../programs/process.js';
 import { SysTree } from '../resources/sys-tree.js';
+import { constants, open } from '../lanes/files.js';
 
 /** A disk, or a partition or holder of one, as `lsblk --json` prints it. */
 export interface BlockDevice {

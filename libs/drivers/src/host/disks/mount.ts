@@ -1,59 +1,38 @@
-import { readFileSync } from 'node:fs';
-import { libc } from '../libc.js';
+import type { Call } from '../lanes/calls.js';
+import { isLaneFault } from '../lanes/lane.js';
+import { lanes } from '../lanes/lanes.js';
+import { type MountEntry, parseMountinfo, readMountTable } from '../lanes/mount-table.js';
 import { runOk } from '../programs/process.js';
 
-/** One line of `/proc/PID/mountinfo`, decoded. */
-export interface MountEntry {
-  readonly id: number;
-  readonly parentId: number;
-  /** `major:minor` of the file system. */
-  readonly device: string;
-  /** What part of the file system is shown. */
-  readonly root: string;
-  readonly mountPoint: string;
-  readonly options: string;
-  /** `shared:N`, `master:N`, … */
-  readonly propagation: readonly string[];
-  readonly type: string;
-  readonly source: string;
-  readonly superOptions: string;
-}
+export { type MountEntry, parseMountinfo };
 
-/** The kernel writes space, tab, newline and backslash as octal; the file holds bytes, so it is read as latin1. */
-function decodePath(field: string): string {
-  const bytes = field.replace(/\\([0-7]{3})/g, (_match, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
-  return Buffer.from(bytes, 'latin1').toString('utf8');
-}
+const MS_RDONLY = 1;
+const MS_REMOUNT = 32;
+const MS_BIND = 4096;
+const MNT_DETACH = 2;
+const UMOUNT_NOFOLLOW = 8;
 
-/** @param text A mountinfo file read as latin1. Lines that do not parse are left out. */
-export function parseMountinfo(text: string): MountEntry[] {
-  const entries: MountEntry[] = [];
-  for (const line of text.split('\n')) {
-    const [left, right] = line.split(' - ', 2);
-    const fields = left?.split(' ') ?? [];
-    const behind = right?.split(' ') ?? [];
-    if (fields.length < 6 || behind.length < 2) continue;
-    const [id = '', parent = '', device = '', root = '', mountPoint = '', options = '', ...propagation] = fields;
-    const [type = '', source = '', superOptions = ''] = behind;
-    entries.push({
-      id: Number(id),
-      parentId: Number(parent),
-      device,
-      root: decodePath(root),
-      mountPoint: decodePath(mountPoint),
-      options,
-      propagation,
-      type,
-      source: decodePath(source),
-      superOptions,
-    });
+const mounting = (source: string, path: string, type: string, flags: number): Call => ({
+  kind: 'mount',
+  path,
+  data: `${source}\0${type}`,
+  numbers: [flags],
+});
+const unmounting = (path: string, flags = 0): Call => ({ kind: 'umount', path, numbers: [UMOUNT_NOFOLLOW | flags] });
+
+/** Saves the start of a program. @returns False if the program has to try, which also says what is wrong */
+async function inLaneOf(path: string, ...calls: readonly Call[]): Promise<boolean> {
+  try {
+    return (await (await lanes.of(path))?.run(calls)) !== undefined;
+  } catch (error) {
+    if (isLaneFault(error)) throw error;
+    return false;
   }
-  return entries;
 }
 
 /** The kernel answers from memory, so the five trips of an asynchronous read would cost more than the read. */
 export async function readMounts(): Promise<MountEntry[]> {
-  return parseMountinfo(readFileSync('/proc/self/mountinfo', 'latin1'));
+  return readMountTable();
 }
 
 /** Mount points at or below `path`, in the order in which they come off. */
@@ -70,14 +49,14 @@ export async function unmountBelow(path: string): Promise<void> {
 
 /** Mounts a file system without starting a program for it; that one is left to say what is wrong. */
 export async function mountFileSystem(source: string, path: string, type: string): Promise<void> {
-  if (await libc().mount(source, path, type)) return;
+  if (await inLaneOf(path, mounting(source, path, type, 0))) return;
   // Without the helper program: mount.zfs skips a zoned dataset, and exits with 0.
   await runOk(['mount', '--internal-only', '--no-canonicalize', '-t', type, '--', source, path]);
 }
 
 /** Takes off what is mounted at a path: at once where nobody is in the way, so that it is free when this resolves. */
 export async function unmountFileSystem(path: string): Promise<void> {
-  if ((await libc().unmount(path, false)) || (await libc().unmount(path, true))) return;
+  if ((await inLaneOf(path, unmounting(path))) || (await inLaneOf(path, unmounting(path, MNT_DETACH)))) return;
   await runOk(['umount', '--lazy', '--no-canonicalize', '--', path]);
 }
 
@@ -87,7 +66,8 @@ export async function bindMount(source: string, target: string, options: readonl
 
 /** Starts no program unless it fails; then `mount` tries again, and says what is wrong. */
 export async function bindReadOnly(source: string, target: string): Promise<void> {
-  if (await libc().bindReadOnly(source, target)) return;
-  await libc().unmount(target, true);
+  const calls = [mounting(source, target, '', MS_BIND), mounting('', target, '', MS_REMOUNT | MS_BIND | MS_RDONLY)];
+  if (await inLaneOf(source, ...calls)) return;
+  await inLaneOf(source, unmounting(target, MNT_DETACH));
   await bindMount(source, target, ['ro']);
 }

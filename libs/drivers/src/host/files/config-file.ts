@@ -1,5 +1,5 @@
-import { mkdir, open, readFile, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { mkdir, open, readFile, realpath, rename, rm, stat } from '../lanes/files.js';
 import { ifPresent } from './if-present.js';
 
 /**

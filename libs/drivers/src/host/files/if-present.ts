@@ -1,13 +1,9 @@
-/** The one place that decides which errors mean that a file is missing. Every other error, such as EIO or EACCES, is reported. */
+/** Calls on files that may be missing. Every other error, such as EIO or EACCES, is reported. */
 
-import { readFileSync, statSync } from 'node:fs';
-import { access } from 'node:fs/promises';
+import { readFileSync, statSync } from '../lanes/blocking.js';
+import { isMissing, isPresent } from '../lanes/files.js';
 
-/** Whether the error says that a file, or a directory on the way to it, does not exist. */
-export function isMissing(error: unknown): boolean {
-  const { code } = (error ?? {}) as NodeJS.ErrnoException;
-  return code === 'ENOENT' || code === 'ENOTDIR';
-}
+export { isMissing, isPresent };
 
 /** The result of a call on a file; undefined if the file is missing. */
 export async function ifPresent<T>(found: Promise<T>): Promise<T | undefined> {
@@ -28,9 +24,6 @@ export async function ifInstalled<T>(ran: Promise<T>): Promise<T | undefined> {
     throw error;
   }
 }
-
-/** Follows links. */
-export const isPresent = async (path: string): Promise<boolean> => (await ifPresent(access(path).then(() => true))) ?? false;
 
 /** For a record in the daemon's own directories, which is often missing: an error costs more than the read. @returns Undefined if it is */
 export function readSmallFile(path: string): string | undefined {

@@ -1,4 +1,4 @@
-import { rename, writeFile } from 'node:fs/promises';
+import { rename, writeFile } from '../lanes/files.js';
 import { readSmallFile } from './if-present.js';
 
 /** Records of what a driver has changed on the host, by which a later daemon undoes it. They need not survive a reboot: the changes do not. */

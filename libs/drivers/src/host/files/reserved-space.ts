@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { closeSync, existsSync, fstatSync, openSync, readdirSync, rmSync, statfsSync } from 'node:fs';
-import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { libc } from '../libc.js';
+import { closeSync, existsSync, fstatSync, openSync, readdirSync, rmSync, statfsSync } from '../lanes/blocking.js';
+import { mkdir, open, rename, rm } from '../lanes/files.js';
 
 export const PIECE_BYTES = 2 << 20;
 /** `f_type` of statfs(2). */
@@ -61,7 +61,7 @@ async function makePiece(path: string): Promise<void> {
   const file = await open(path, 'w', 0o600);
   try {
     // ZFS accepts the call and allocates nothing.
-    if ((await libc().allocate(file.fd, PIECE_BYTES)) && (await file.stat()).blocks * 512 >= PIECE_BYTES) return;
+    if ((await file.allocate(PIECE_BYTES)) && (await file.stat()).blocks * 512 >= PIECE_BYTES) return;
     // Random, because a file system that compresses stores zeros without blocks.
     await file.writeFile(randomBytes(PIECE_BYTES));
   } finally {

@@ -1,5 +1,5 @@
-import { lstatSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { lstatSync, readdirSync, rmdirSync, unlinkSync } from '../lanes/blocking.js';
 
 /** A directory with more entries is not small. */
 const ENTRIES_MAX = 8;

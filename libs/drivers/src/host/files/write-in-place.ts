@@ -1,7 +1,8 @@
-import { closeSync, constants, openSync, statfsSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { libc } from '../libc.js';
+import { closeSync, openSync, statfsSync } from '../lanes/blocking.js';
+import { constants } from '../lanes/files.js';
 
 /** `f_type` of statfs(2). */
 const BTRFS = 0x9123683e;

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { release, version } from 'node:os';
 import { join } from 'node:path';
 import { Locks } from '@incus/base/locks.js';
 import { ifPresent } from '../files/if-present.js';
 import { ignoreOutOfSpace } from '../files/no-space.js';
+import { mkdir, readdir, readFile, rm, stat, writeFile } from '../lanes/files.js';
 import { compileProfile, parserIdentity, type ProfileRules } from './apparmor.js';
 
 const FILES_MAX = 256;

@@ -1,11 +1,11 @@
 /** AppArmor on this host: whether it can be used, and how profiles are written, checked, loaded and unloaded. */
-import { mkdir, open, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { findProgram } from '../programs/find-program.js';
 import { ifPresent, isPresent } from '../files/if-present.js';
 import { installAdvice } from '../programs/packages.js';
 import { NOBODY, run } from '../programs/process.js';
+import { mkdir, open, readFile, rmdir, stat, writeFile } from '../lanes/files.js';
 
 const KERNEL = '/sys/kernel/security/apparmor';
 const PARSER = 'apparmor_parser';

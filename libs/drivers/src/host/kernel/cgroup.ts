@@ -1,8 +1,8 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { parseMountinfo, type MountEntry } from '../disks/mount.js';
+import { mkdirSync, readFileSync, writeFileSync } from '../lanes/blocking.js';
+import { readdir, readFile, rmdir, writeFile } from '../lanes/files.js';
 
 export type CgroupVersion = 'v1' | 'v2';
 

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
-import { closeSync, existsSync } from 'node:fs';
 import { createServer, type ListenOptions } from 'node:net';
 import { libc } from '../libc.js';
 import { type Confinement, NOBODY, USERS } from '../programs/confinement.js';
 import { type RunningProcess, runOk, sandbox, SESSION, start, TRANSFER } from '../programs/process.js';
+import { closeSync, existsSync } from '../lanes/blocking.js';
 import { inspectProcess, type ProcessIdentity } from './detached.js';
 
 /** A listening socket on which this process accepts nothing. Clients wait until a {@link ConfinedServer} gets it. */

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
-import { constants, readFileSync } from 'node:fs';
-import { open } from 'node:fs/promises';
 import { leaveService } from './cgroup.js';
 import { notStarted } from '../programs/missing-program.js';
+import { constants, open } from '../lanes/files.js';
+import { readFileSync } from '../lanes/blocking.js';
 
 /** A program that goes on when the daemon ends. */
 export interface DetachedProcess {
@@ -32,13 +32,16 @@ export async function startDetached(
   const log = await open(logPath, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_APPEND, 0o640);
   try {
     const [program, ...args] = argv;
-    const child = spawn(program, args, { detached: true, stdio: ['ignore', log.fd, log.fd, ...descriptors], env, cwd });
-    const exited = new Promise<string>((resolve) => {
-      child.once('exit', (code, signal) => resolve(signal === null ? `exit status ${code}` : `signal: ${signal}`));
-    });
-    await new Promise<void>((resolve, reject) => {
-      child.once('spawn', resolve);
-      child.once('error', (cause) => reject(notStarted(argv, cause, cwd)));
+    const { child, exited } = await log.lend(async (output) => {
+      const child = spawn(program, args, { detached: true, stdio: ['ignore', output, output, ...descriptors], env, cwd });
+      const exited = new Promise<string>((resolve) => {
+        child.once('exit', (code, signal) => resolve(signal === null ? `exit status ${code}` : `signal: ${signal}`));
+      });
+      await new Promise<void>((resolve, reject) => {
+        child.once('spawn', resolve);
+        child.once('error', (cause) => reject(notStarted(argv, cause, cwd)));
+      });
+      return { child, exited };
     });
     child.unref();
     const pid = child.pid ?? 0;

@@ -1,7 +1,7 @@
-import { existsSync } from 'node:fs';
 import { release } from 'node:os';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { runOk } from '../programs/process.js';
+import { existsSync } from '../lanes/blocking.js';
 
 /** Features of the kernel that `GET /1.0` reports, and the release that brought each. None can be compiled out. */
 const SINCE: Readonly<Record<string, readonly [number, number]>> = {

@@ -1,7 +1,7 @@
-import { closeSync, fstatSync, openSync, readFileSync, readlinkSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { libc } from '../libc.js';
 import { askAboutPeer, credentialsOfPeer } from '../sockets/peer-credentials.js';
+import { closeSync, fstatSync, openSync, readFileSync, readlinkSync } from '../lanes/blocking.js';
 
 /** Linux 6.5: a descriptor of the very process that connected. */
 const SO_PEERPIDFD = 77;

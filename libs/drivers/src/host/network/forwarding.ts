@@ -1,4 +1,4 @@
-import { readdir } from 'node:fs/promises';
+import { readdir } from '../lanes/files.js';
 import { readSysctl, setSysctl } from './sysctl.js';
 
 /** Lets the host route IPv4 between its interfaces. */

@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs';
 import { SocketAddress } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { readFileSync } from '../lanes/blocking.js';
 
 /**
  * The addresses at which other hosts can reach this one. Node lists only interfaces that have a carrier. If none of those has an

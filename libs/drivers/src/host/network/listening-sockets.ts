@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { SocketAddress } from 'node:net';
 import { endianness } from 'node:os';
 import { ifPresent } from '../files/if-present.js';
+import { readFile } from '../lanes/files.js';
 
 export interface ListeningSocket {
   readonly protocol: 'tcp' | 'udp';

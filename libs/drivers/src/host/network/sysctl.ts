@@ -1,5 +1,5 @@
-import { readFile, writeFile } from 'node:fs/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { readFile, writeFile } from '../lanes/files.js';
 
 /** @param key With slashes, as below `/proc/sys`: interface names may contain dots. */
 export async function readSysctl(key: string): Promise<string | undefined> {

@@ -1,7 +1,7 @@
 /** What a program that handles data from outside may do, and the options of `incus-sidecar sandbox` that enforce it (decision 70). */
-import { existsSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { isWithin } from '@incus/base/paths.js';
+import { existsSync } from '../lanes/blocking.js';
 
 /** Debian and systemd give these IDs to nobody, and a container with 65,536 IDs has them. So no such program can signal a different kind. */
 export const USERS = { root: 0, reader: 65_520, skopeo: 65_521, lego: 65_522, s3: 65_523 } as const;

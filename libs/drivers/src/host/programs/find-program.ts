@@ -1,5 +1,5 @@
-import { access, constants } from 'node:fs/promises';
 import { delimiter, resolve } from 'node:path';
+import { access, constants } from '../lanes/files.js';
 
 /** The path of a program in PATH; undefined if it is not installed. */
 export async function findProgram(name: string): Promise<string | undefined> {

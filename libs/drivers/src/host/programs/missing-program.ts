@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { Fault, ON_THIS_HOST } from '@incus/base/fault.js';
+import { existsSync } from '../lanes/blocking.js';
 import { installAdvice } from './packages.js';
 
 /** The packages of Debian and Ubuntu, with patterns for the programs in them that the daemon runs. */

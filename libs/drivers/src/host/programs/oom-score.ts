@@ -1,6 +1,6 @@
 /** `oom_score_adj`: the kernel's OOM killer takes processes with higher values first. Children inherit the value. */
-import { readFile, writeFile } from 'node:fs/promises';
 import { Fault, faultFrom } from '@incus/base/fault.js';
+import { readFile, writeFile } from '../lanes/files.js';
 
 const KEY = 'limits.memory.oom_priority';
 

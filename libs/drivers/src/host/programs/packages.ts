@@ -1,5 +1,5 @@
 /** Names of packages on this host's distribution. The code names them as Debian and Ubuntu do. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from '../lanes/blocking.js';
 
 export type Family = 'debian' | 'fedora' | 'arch';
 

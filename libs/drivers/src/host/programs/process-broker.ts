@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
-import { rmSync } from 'node:fs';
 import { connect, Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
+import { rmSync } from '../lanes/blocking.js';
 import { notStarted } from './missing-program.js';
 import { killGroup } from './process-group.js';
 

@@ -1,5 +1,5 @@
 /** Every program leads a process group, whose ID is its PID. */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile } from '../lanes/files.js';
 
 /** The deadline is checked in this many steps, so a program is killed at most a quarter of it late. */
 const CHECKS = 4;

@@ -3,10 +3,10 @@
  * aborts, and with this process. `startDetached` is for programs that outlive the daemon (decision 59).
  */
 import { spawn, type SpawnOptions } from 'node:child_process';
-import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
+import { closeSync, openSync } from '../lanes/blocking.js';
 import { type Confinement, NOBODY } from './confinement.js';
 import { GroupGuard } from './group-guard.js';
 import { notStarted } from './missing-program.js';

@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
 import { isFalse } from '@incus/api/values/go-text.js';
+import { existsSync } from '../lanes/blocking.js';
 import { type Confinement, sandboxOptions } from './confinement.js';
 import { findProgram } from './find-program.js';
 import { notStarted } from './missing-program.js';

@@ -1,5 +1,5 @@
-import { readFileSync, readlinkSync } from 'node:fs';
 import { libc } from '../libc.js';
+import { readFileSync, readlinkSync } from '../lanes/blocking.js';
 
 /** Descriptors that systemd hands over begin here (`SD_LISTEN_FDS_START`). */
 const FIRST_HANDED = 3;

@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { existsSync } from '../lanes/blocking.js';
 
 /** That of `INCUS_SIDECAR`, or one in a directory above this code: where packages install it, or where the build leaves it. Empty: none. */
 export function findSidecar(environment: Readonly<Record<string, string | undefined>>): string {

@@ -1,6 +1,5 @@
-import { constants } from 'node:fs';
-import { open } from 'node:fs/promises';
 import type { ResourcesStorage, ResourcesStorageDisk, ResourcesStorageDiskPartition } from '@incus/api/host/resources.js';
+import { constants, open } from '../lanes/files.js';
 import { nonEmpty, numaNode, pciAddress, present, type SysTree, usbAddress } from './sys-tree.js';
 
 const BLOCK = '/sys/class/block';

@@ -1,6 +1,6 @@
-import { lstat, readdir, readFile, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { deviceNumber } from '../device-number.js';
+import { lstat, readdir, readFile, readlink, realpath, stat } from '../lanes/files.js';
 
 /**
  * Reading of `/sys`, `/proc`, `/dev` and what lies beside them, below a root that tests replace.

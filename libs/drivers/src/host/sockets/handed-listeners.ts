@@ -1,9 +1,9 @@
 import { lookup } from 'node:dns/promises';
-import { closeSync } from 'node:fs';
 import { SocketAddress } from 'node:net';
 import { endianness } from 'node:os';
 import { libc } from '../libc.js';
 import type { HandedDescriptor, ServiceManager } from '../programs/service-manager.js';
+import { closeSync } from '../lanes/blocking.js';
 
 const STORED_NAME = 'stored-listener';
 const AF_INET = 2;

@@ -1,9 +1,9 @@
-import { closeSync, readFileSync } from 'node:fs';
 import { type Server, Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { parseIp } from '@incus/api/values/address.js';
 import { libc } from '../libc.js';
+import { closeSync, readFileSync } from '../lanes/blocking.js';
 
 /** Connections whose packets carry a signature (RFC 2385): both ends need the same password. Node has no words for them. */
 

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, openSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { closeSync, openSync } from '../lanes/blocking.js';
 
 /** Longest path that the kernel takes for a socket, in bytes. */
 const SOCKET_PATH_MAX = 107;

@@ -1,6 +1,6 @@
 /** Counters of the kernel. Synchronous: it answers from memory, and a trip through the thread pool takes many times as long. */
 
-import { closeSync, existsSync, openSync, readSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readSync } from '../lanes/blocking.js';
 
 /** Totals that only grow, by device. One may start again from zero, appear or disappear at any time. */
 export type Counters = ReadonlyMap<string, number>;

@@ -1,7 +1,8 @@
 /** A file whose beginning is stored, while a client may still be sending the rest. */
-import { createReadStream, readFileSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import { type ReaderOptions, type RunningProcess, startReader } from '../../host/programs/process.js';
+import { createReadStream } from '../../host/lanes/streams.js';
+import { readFileSync } from '../../host/lanes/blocking.js';
 
 export interface PackedFile {
   readonly file: string;

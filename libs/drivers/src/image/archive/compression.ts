@@ -1,5 +1,5 @@
-import { open } from 'node:fs/promises';
 import { invalid } from '@incus/base/fault.js';
+import { open } from '../../host/lanes/files.js';
 
 /** How an image file is packed, known from its first bytes. */
 export interface Packing {

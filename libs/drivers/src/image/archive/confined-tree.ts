@@ -1,8 +1,19 @@
 import { randomBytes } from 'node:crypto';
-import { constants, type Stats } from 'node:fs';
-import { copyFile, open, readdir, readlink, lstat, mkdir, rename, unlink, type FileHandle } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
+import {
+  constants,
+  copyFile,
+  type FileHandle,
+  lstat,
+  mkdir,
+  open,
+  readdir,
+  readlink,
+  rename,
+  type Stats,
+  unlink,
+} from '../../host/lanes/files.js';
 
 /** The same number on every architecture we run on; Node has no name for it. */
 const O_PATH = 0o10000000;
@@ -116,7 +127,7 @@ export class ConfinedTree {
 
   /** The sorted entries of the directory, without subdirectories. */
   async fileNames(): Promise<string[]> {
-    const entries = await readdir(`/proc/self/fd/${this.root.fd}`, { withFileTypes: true });
+    const entries = await readdir(this.root.path, { withFileTypes: true });
     return entries
       .filter((entry) => !entry.isDirectory())
       .map((entry) => entry.name)
@@ -158,7 +169,7 @@ export class ConfinedTree {
   }
 }
 
-const inside = (place: Place): string => `/proc/self/fd/${place.directory.fd}/${place.name}`;
+const inside = (place: Place): string => `${place.directory.path}/${place.name}`;
 
 async function lstatIn(place: Place): Promise<Stats | undefined> {
   try {
@@ -175,8 +186,7 @@ async function createFile(place: Place, content: string | Uint8Array | { readonl
   const file = await open(inside(aside), constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
   try {
     // Writes to the open file, even if its path has been replaced.
-    if (typeof content === 'object' && 'source' in content)
-      await copyFile(content.source, `/proc/self/fd/${file.fd}`, constants.COPYFILE_FICLONE);
+    if (typeof content === 'object' && 'source' in content) await copyFile(content.source, file.path, constants.COPYFILE_FICLONE);
     else await file.writeFile(content);
     // Without root (fake drivers), files belong to the user who runs the daemon.
     if (process.getuid?.() === 0) await file.chown(created.uid, created.gid);
@@ -258,7 +268,7 @@ class Walk {
 
 /** Another walk may make it at the same time. */
 async function makeDirectory(place: Place): Promise<void> {
-  await mkdir(inside(place), 0o755).catch((error: NodeJS.ErrnoException) => {
+  await mkdir(inside(place), { mode: 0o755 }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error;
   });
 }

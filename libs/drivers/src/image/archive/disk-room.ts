@@ -1,5 +1,5 @@
-import { stat } from 'node:fs/promises';
 import { ifPresent } from '../../host/files/if-present.js';
+import { stat } from '../../host/lanes/files.js';
 
 /** The disk space that one arriving file may use. Other work of the same project takes from the same space. */
 export interface DiskRoom {

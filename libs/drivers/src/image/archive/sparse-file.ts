@@ -1,4 +1,4 @@
-import { open } from 'node:fs/promises';
+import { open } from '../../host/lanes/files.js';
 import { ByteSource } from './byte-source.js';
 
 /** Holes begin and end at multiples of this, however the bytes arrive: the same content always gives the same file. */

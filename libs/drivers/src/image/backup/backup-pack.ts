@@ -1,9 +1,9 @@
-import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { allPieces } from '../../disk/disk-content.js';
 import { bytesOfDisk } from '../../disk/disk-file.js';
 import { type PackFlow, packTar } from '../packing/image-pack.js';
 import { encodeEntry, padding } from '../archive/tar-format.js';
+import { mkdtemp, open, rm, writeFile } from '../../host/lanes/files.js';
 
 /** A tree that goes into a backup. */
 export interface BackedUpTree {

@@ -1,4 +1,3 @@
-import { mkdir, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
@@ -18,6 +17,7 @@ import {
 } from '../../documents/backup-index.js';
 import type { TarEntry } from '../archive/tar-format.js';
 import { TarReader } from '../archive/tar-reader.js';
+import { mkdir, open } from '../../host/lanes/files.js';
 
 const INDEX = 'backup/index.yaml';
 /** Where old backups have what newer ones have in their index. */

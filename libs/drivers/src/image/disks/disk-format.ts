@@ -1,6 +1,6 @@
 /** Recognises the file formats of virtual disks by their signatures. File names count for nothing. */
-import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { closeSync, fstatSync, openSync, readSync } from '../../host/lanes/blocking.js';
+import { constants, open } from '../../host/lanes/files.js';
 
 /**
  * Formats that wrap a disk, so that the file is not what a guest has to see. `vmdk-descriptor` is a text that names other files;

@@ -1,9 +1,9 @@
 /** Conversions between disk files and the raw disks of volumes. */
-import { chmod, chown, lstat, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { NOBODY } from '../../host/programs/process.js';
 import { bytesOfDisk, type VolumeDisk } from '../../disk/disk-file.js';
+import { chmod, chown, lstat, readFile, rm, writeFile } from '../../host/lanes/files.js';
 import { type CheckedDisk, checkDisk } from './disk-check.js';
 import { unreadable } from './disk-faults.js';
 import { HEAD_BYTES, SECTOR_BYTES } from './disk-format.js';

@@ -2,9 +2,9 @@
  * Checks a qcow2 file without QEMU, which reads zeros beyond the end of a file and reports no error. The format is in
  * docs/interop/qcow2 of QEMU.
  */
-import { type FileHandle, open } from 'node:fs/promises';
 import { inflateRawSync } from 'node:zlib';
 import { invalid } from '@incus/base/fault.js';
+import { type FileHandle, open } from '../../host/lanes/files.js';
 import { cutShort, damagedDisk, needsOtherFile } from './disk-faults.js';
 import { hasAt, SECTOR_BYTES } from './disk-format.js';
 import type { DiskSource } from './qemu-img.js';

@@ -1,5 +1,4 @@
 /** Files that are no image or backup of Incus, but hold disks: plain, compressed, in a tar archive or in an OVA. */
-import { stat } from 'node:fs/promises';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { ByteSource } from '../archive/byte-source.js';
@@ -9,6 +8,7 @@ import { type CheckedDisk, checkDisk, grownTo } from '../disks/disk-check.js';
 import { diskFormatOf, type FileEnds, hasAt, HEAD_BYTES, isIso, readEnds, SECTOR_BYTES } from '../disks/disk-format.js';
 import { looksLikeRawDisk } from '../disks/partition-table.js';
 import { bootDiskFirst, type Guest } from '../parsers/guest.js';
+import { stat } from '../../host/lanes/files.js';
 import { isDiskArchive, isDiskName, isOvfName, unpackDiskArchive } from './disk-archive.js';
 import { readOva } from './ova.js';
 import type { Staging } from './staging.js';

@@ -1,5 +1,4 @@
 /** Makes a split VM image, as every Incus server knows it, of a foreign disk. */
-import { mkdir, open, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { architectureName, architectureOfNode } from '@incus/api/values/architecture.js';
 import { invalid } from '@incus/base/fault.js';
@@ -14,6 +13,7 @@ import { appendDisk, DISK_LIST, type ListedDisk } from './further-disks.js';
 import { notesOf, propertiesOf } from './image-properties.js';
 import { Staging, type StagingOptions } from './staging.js';
 import { countWritten } from '../archive/disk-room.js';
+import { mkdir, open, stat, writeFile } from '../../host/lanes/files.js';
 
 export interface ForeignOptions extends Omit<StagingOptions, 'folder'> {
   /** The user's name for the file. It matters only for a raw disk that has no signature. */

@@ -3,8 +3,6 @@
  * does not look, and the first file of the metadata archive lists them. So the image stays one that every Incus server can store,
  * copy and launch, and its metadata stays small enough for the volume of a VM.
  */
-import { createReadStream, createWriteStream } from 'node:fs';
-import { rm, stat, truncate } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { z } from 'zod';
 import { invalid } from '@incus/base/fault.js';
@@ -15,6 +13,8 @@ import { checkQcow2 } from '../disks/qcow2-check.js';
 import type { FileRange } from '../disks/qemu-img.js';
 import { BLOCK_BYTES, parseHeader } from '../archive/tar-format.js';
 import { DISKS_MAX } from '../parsers/limits.js';
+import { createReadStream, createWriteStream } from '../../host/lanes/streams.js';
+import { rm, stat, truncate } from '../../host/lanes/files.js';
 
 export const DISK_LIST = 'further-disks.json';
 

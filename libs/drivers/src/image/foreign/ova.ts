@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { readFile, stat } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { unescape } from 'node:querystring';
 import { invalid } from '@incus/base/fault.js';
@@ -9,6 +7,8 @@ import { cutShort } from '../disks/disk-faults.js';
 import { bootDiskFirst, type Guest } from '../parsers/guest.js';
 import { DESCRIPTION_BYTES_MAX } from '../parsers/limits.js';
 import { parseGuests } from '../parsers/run-parser.js';
+import { createReadStream } from '../../host/lanes/streams.js';
+import { readFile, stat } from '../../host/lanes/files.js';
 import type { ArchiveFiles } from './disk-archive.js';
 import type { StagingOptions } from './staging.js';
 

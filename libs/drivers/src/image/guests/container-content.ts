@@ -1,5 +1,4 @@
 /** The vzdump archive of a container: one tree, with the mount points in their places. Owners are those inside the container. */
-import { chmod, lstat, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -11,6 +10,7 @@ import type { TarEntry } from '../archive/tar-format.js';
 import type { Staging } from '../foreign/staging.js';
 import { unpackArchive } from '../packing/image-unpack.js';
 import type { Guest, GuestDisk } from '../parsers/guest.js';
+import { chmod, lstat, mkdir } from '../../host/lanes/files.js';
 import type { GuestContent } from './guest-content.js';
 import { CONTAINER_CONFIG, CONTAINER_FIREWALL } from './guest-source.js';
 

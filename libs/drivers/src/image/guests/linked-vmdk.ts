@@ -2,7 +2,6 @@
  * A vmdk disk in several files: a descriptor with extents, and the parents of a snapshot. `qemu-img` never sees the user's descriptors.
  * It gets new ones, which name only staged files.
  */
-import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { basename, posix } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { letNobodyRead } from '../archive/archive-stream.js';
@@ -15,6 +14,7 @@ import type { Staging } from '../foreign/staging.js';
 import { DESCRIPTION_BYTES_MAX } from '../parsers/limits.js';
 import { parseVmdk } from '../parsers/run-parser.js';
 import type { VmdkDescriptor, VmdkExtent } from '../parsers/vmdk-descriptor.js';
+import { chmod, readFile, writeFile } from '../../host/lanes/files.js';
 
 const LAYERS_MAX = 64;
 const SIGNATURES = { SPARSE: 'KDMV', VMFSSPARSE: 'COWD', SESPARSE: '\xbe\xba\xfe\xca' } as const;

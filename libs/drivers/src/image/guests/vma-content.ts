@@ -1,4 +1,3 @@
-import { mkdir, open, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import type { ArrivingFile } from '../archive/arriving-file.js';
@@ -6,6 +5,7 @@ import { hasAt } from '../disks/disk-format.js';
 import type { Staging } from '../foreign/staging.js';
 import type { Guest, GuestDisk } from '../parsers/guest.js';
 import { extractVma, parseTpmState } from '../parsers/run-parser.js';
+import { mkdir, open, symlink, writeFile } from '../../host/lanes/files.js';
 import type { GuestContent, NewVolume, WantedContent } from './guest-content.js';
 
 /** Of the volumes for UEFI variables and TPM state, which a storage may have rounded up. */

@@ -1,9 +1,9 @@
-import { statfs } from 'node:fs/promises';
 import { formatByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
 import { normalName } from '../archive/archive-policy.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { TarReader } from '../archive/tar-reader.js';
+import { statfs } from '../../host/lanes/files.js';
 
 /** Honest images grow by a factor of 2 to 5 when they are unpacked. */
 const EXPANSION_MAX = 100;

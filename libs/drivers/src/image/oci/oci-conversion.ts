@@ -1,4 +1,3 @@
-import { mkdir, mkdtemp, open, readFile, rm, utimes, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { type OciReference, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { invalid } from '@incus/base/fault.js';
@@ -19,6 +18,7 @@ import { checkLayers } from './layer-check.js';
 import { contentOf, factsOf, type ImageFacts, imageFor, imagesIn } from './oci-manifest.js';
 import { LAYOUT_TAG, type Skopeo } from './skopeo.js';
 import type { DiskRoom } from '../archive/disk-room.js';
+import { mkdir, mkdtemp, open, readFile, rm, utimes, writeFile } from '../../host/lanes/files.js';
 
 export interface PullRequest {
   /** With the digest of a manifest. */

@@ -1,10 +1,10 @@
-import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { authFileOf, type OciReference, type Registry, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { type Confinement, pathsIn } from '../../host/programs/confinement.js';
 import { run, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
+import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from '../../host/lanes/files.js';
 import { digestOf } from './oci-manifest.js';
 
 export interface RegistryAccess {

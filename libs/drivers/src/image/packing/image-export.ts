@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
 import { detectPacking } from '../archive/compression.js';
+import { createReadStream } from '../../host/lanes/streams.js';
+import { stat } from '../../host/lanes/files.js';
 
 export interface ExportRequest {
   readonly fingerprint: string;

@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto';
-import { createReadStream, createWriteStream } from 'node:fs';
-import { lstat, mkdtemp, rm, utimes, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { quote } from '@incus/api/values/go-text.js';
@@ -14,6 +12,8 @@ import { PACKED_DISK, RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { packDisk } from '../disks/disk-image.js';
 import { gzip } from '../archive/gzip.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { createReadStream, createWriteStream } from '../../host/lanes/streams.js';
+import { lstat, mkdtemp, rm, statfs, utimes, writeFile } from '../../host/lanes/files.js';
 
 /** A volume to be made into an image. */
 export interface PackRequest {

@@ -1,4 +1,3 @@
-import { chmod, lstat, mkdir, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, faultFrom, invalid, messageOf } from '@incus/base/fault.js';
 import { WRITES_TREES } from '../../host/programs/confinement.js';
@@ -11,6 +10,7 @@ import { unpackDisk } from '../disks/disk-image.js';
 import { encodeEntry, endOfArchive, padding, type TarEntry } from '../archive/tar-format.js';
 import { TarReader } from '../archive/tar-reader.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { chmod, lstat, mkdir, rm, stat, statfs } from '../../host/lanes/files.js';
 
 /** Where an unpacked image comes from: the files in INCUS_DIR/images. */
 export interface ImageArchives {

@@ -1,5 +1,4 @@
 import { createHash, randomBytes, type Hash } from 'node:crypto';
-import { mkdir, open, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
@@ -8,6 +7,7 @@ import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { CompletenessCheck } from '../archive/completeness.js';
 import { isZeros, SPARSE_BLOCK_BYTES } from '../archive/sparse-file.js';
 import type { DiskRoom } from '../archive/disk-room.js';
+import { type FileHandle, mkdir, open, rm } from '../../host/lanes/files.js';
 
 /** The received files. The caller moves them into place and then removes `folder`. */
 export interface ReceivedImage {

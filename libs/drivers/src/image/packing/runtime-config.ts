@@ -2,7 +2,6 @@
  * `config.json` of an OCI image in Incus' format: an OCI runtime configuration beside `rootfs`. Users can upload any such file, so only the
  * process is read from it. Its mounts, hooks, devices, capabilities and paths are ignored.
  */
-import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -10,6 +9,7 @@ import { normalName, RUNTIME_CONFIG } from '../archive/archive-policy.js';
 import { openArchive } from '../archive/archive-stream.js';
 import { ConfinedTree } from '../archive/confined-tree.js';
 import { TarReader } from '../archive/tar-reader.js';
+import { lstat } from '../../host/lanes/files.js';
 
 /** The HEALTHCHECK of a Docker image. Times are in nanoseconds; 0 stands for the default. */
 export interface ImageHealthCheck {

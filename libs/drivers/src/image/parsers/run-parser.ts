@@ -1,6 +1,4 @@
 /** Runs the parsers of this directory in a sandbox (decision 70), and checks their answers. */
-import { existsSync } from 'node:fs';
-import { chown, lstat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
@@ -9,6 +7,8 @@ import { NOBODY } from '../../host/programs/confinement.js';
 import { type RunningProcess, sandbox, start, startReader } from '../../host/programs/process.js';
 import { decompressorOf, writeTo } from '../archive/archive-stream.js';
 import { type PackedFile, startOnPacked } from '../archive/arriving-file.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { chown, lstat } from '../../host/lanes/files.js';
 import { type Guest, GuestSchema } from './guest.js';
 import type { Command } from './main.js';
 import { EXTENT_TYPES, type VmdkDescriptor } from './vmdk-descriptor.js';

@@ -1,10 +1,10 @@
-import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { parseFileMode } from '@incus/api/values/file-mode.js';
 import type { ImageMetadataTemplate } from '@incus/api/images/image-metadata.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { readDocument } from '../../documents/read-document.js';
 import { ConfinedTree, type NewFile } from '../archive/confined-tree.js';
+import { mkdir, rm, writeFile } from '../../host/lanes/files.js';
 import { renderTemplate } from './template.js';
 import { mapOf, textOf, type Value } from './template-value.js';
 

@@ -1,4 +1,3 @@
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { PassThrough, type Duplex } from 'node:stream';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
@@ -16,6 +15,7 @@ import { fakeDiskViews } from './fake-disk-views.js';
 import { fakeUsage } from './fake-usage.js';
 import { MemoryTree } from '../../sftp/memory-tree.js';
 import { MemorySftpServer } from '../../sftp/sftp-server.js';
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 import { StandIns } from './stand-ins.js';
 
 /** A method that a test can make fail or take long. */

@@ -1,8 +1,8 @@
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../host/kernel/detached.js';
 import { requireLease } from '../lease/member-lease.js';
 import { readRunRecord } from '../run-record.js';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 
 const LOOK_EVERY_MS = 50;
 

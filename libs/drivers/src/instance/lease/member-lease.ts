@@ -1,9 +1,9 @@
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { isRunning, startDetached } from '../../host/kernel/detached.js';
 import { bootId } from '../../host/kernel/boot.js';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 
 const GUARD_WAIT_MS = 10_000;
 const GUARD_LOOK_MS = 10;

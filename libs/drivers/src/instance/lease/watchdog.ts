@@ -1,5 +1,5 @@
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { renameSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 import { contentOf } from './member-lease.js';
 
 /** Longer than the daemon needs to replace a dead fence. Failovers from this member wait so much longer. */

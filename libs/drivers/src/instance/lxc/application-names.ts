@@ -1,11 +1,11 @@
 /** The host name, `/etc/hosts` and `/etc/resolv.conf` of an application container. */
-import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { HOST_GATEWAY, hostEntries } from '@incus/api/instances/oci-network.js';
 import { listItems } from '@incus/api/values/go-text.js';
 import { withoutPrefix } from '@incus/api/devices/nic-checks.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
+import { readFile, writeFile } from '../../host/lanes/files.js';
 import type { ApplicationFiles } from './application-files.js';
 
 type Named = Pick<ContainerSpec, 'name' | 'config' | 'nics' | 'sharedNetwork'>;

@@ -1,9 +1,9 @@
-import { readFile, rename, writeFile } from 'node:fs/promises';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { inRouteOrder } from '../spec/default-route.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { FamilyAddressing, NicSpec } from '../spec/nic.js';
+import { readFile, rename, writeFile } from '../../host/lanes/files.js';
 import type { ApplicationFiles } from './application-files.js';
 
 /** The command that configures the NICs of an application container and keeps their leases: see dhcp.c. */

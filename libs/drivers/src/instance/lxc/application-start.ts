@@ -1,4 +1,3 @@
-import { chmod, chown, constants, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { join } from 'node:path';
 import { CAPABILITIES } from '@incus/api/instances/oci-process.js';
@@ -9,6 +8,7 @@ import { ConfinedTree } from '../../image/archive/confined-tree.js';
 import { hostIdOf } from '../spec/id-range.js';
 import type { ApplicationSpec, ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
+import { chmod, chown, constants, copyFile, mkdir, readFile, writeFile } from '../../host/lanes/files.js';
 import { type ApplicationFiles, INIT_PATH } from './application-files.js';
 import { prepareNames } from './application-names.js';
 import { signalNumber } from './halt-signal.js';

@@ -1,5 +1,3 @@
-import { chownSync, constants, lstatSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
-import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { instanceCredentials } from '@incus/api/instances/systemd-credentials.js';
@@ -8,6 +6,8 @@ import { bindReadOnly, unmountFileSystem } from '../../host/disks/mount.js';
 import { rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
+import { chownSync, lstatSync, mkdirSync, readdirSync, rmdirSync } from '../../host/lanes/blocking.js';
+import { constants, open, rename, rm } from '../../host/lanes/files.js';
 
 /** Where Incus has them. Init finds the path in `CREDENTIALS_DIRECTORY`. */
 export const CREDENTIALS_DIRECTORY = '/dev/.incus-systemd-credentials';

@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
 import { runOk } from '../../host/programs/process.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { readFile, writeFile } from '../../host/lanes/files.js';
 
 /**
  * Attaches exactly these ZFS datasets to the user namespace of a running container.

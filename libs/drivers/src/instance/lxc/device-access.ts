@@ -1,9 +1,9 @@
-import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
 import { ifPresent } from '../../host/files/if-present.js';
 import { deviceNumber } from '../../host/device-number.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
+import { readdir, readFile, realpath, stat } from '../../host/lanes/files.js';
 import { parseRawLxc } from './lxc-config.js';
 
 /** Their minor numbers are unrelated devices: `mem` and `misc`. */

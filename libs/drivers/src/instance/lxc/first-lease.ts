@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ifPresent, isPresent } from '../../host/files/if-present.js';
+import { readFile } from '../../host/lanes/files.js';
 import type { ApplicationFiles } from './application-files.js';
 
 /** See `ORDER_NETWORK` in sidecar.h. */

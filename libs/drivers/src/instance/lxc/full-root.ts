@@ -1,7 +1,7 @@
-import { mkdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bindMount, unmountFileSystem } from '../../host/disks/mount.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
+import { mkdir, rmdir } from '../../host/lanes/files.js';
 
 /** LXC creates a file in the root directory of a privileged container, and gives up if there is no space for it. */
 export const ROOT_IS_FULL = /(No space left on device|quota exceeded) - Failed to pin rootfs/i;

@@ -1,4 +1,3 @@
-import { chmod, chown, mkdir, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
@@ -7,6 +6,7 @@ import { runOk } from '../../host/programs/process.js';
 import { hostIdOf, rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
+import { chmod, chown, mkdir, rmdir, writeFile } from '../../host/lanes/files.js';
 
 /**
  * Calls `start` with the mounts of `oci.files`. They are on a tmpfs of the host, so secrets reach no disk, and the container cannot make

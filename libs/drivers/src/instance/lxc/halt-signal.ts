@@ -1,6 +1,6 @@
 import { constants } from 'node:os';
-import { readFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
+import { readFile } from '../../host/lanes/files.js';
 import { parseRawLxc } from './lxc-config.js';
 
 /** First real-time signal programs may use; the C library keeps 32 and 33 for itself. */

@@ -1,7 +1,7 @@
-import { chmod, open, rm, type FileHandle } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { StopTarget } from '../driver.js';
+import { chmod, type FileHandle, open, rm } from '../../host/lanes/files.js';
 
 /** Longest path a socket address holds, in bytes without the final NUL. */
 const SOCKET_PATH_MAX = 107;
@@ -47,7 +47,7 @@ export class HookSocket {
   private async address(path: string): Promise<string> {
     if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return path;
     this.dir = await open(this.runDir, 'r');
-    return `/proc/self/fd/${this.dir.fd}/lxc-hooks.socket`;
+    return `${this.dir.path}/lxc-hooks.socket`;
   }
 
   private accept(socket: Socket): void {

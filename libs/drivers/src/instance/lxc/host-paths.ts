@@ -1,5 +1,4 @@
 /** Disks with `source.create` or `shift=auto`. What they need depends on the host's directories and mounts at the time of the mount. */
-import { realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { faultFrom } from '@incus/base/fault.js';
 import { withoutIdmappedMounts } from '../../host/disks/idmapped-mounts.js';
@@ -9,6 +8,7 @@ import { rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { Subdirectory } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';
+import { realpath, stat } from '../../host/lanes/files.js';
 import { isInDev } from './device-access.js';
 import type { LxcPaths } from './lxc-start.js';
 import { openCreating } from './volume-directories.js';

@@ -1,12 +1,12 @@
-import { type FileHandle, lstat, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/files/if-present.js';
 import { run, TRANSFER } from '../../host/programs/process.js';
 import { writingOnlyIn } from '../../storage/transport/enclosure.js';
 import { idMapText } from '../spec/id-range.js';
 import type { ContainerRoot, Ownership } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';
+import { type FileHandle, readdir, rename } from '../../host/lanes/files.js';
+import { moveEntries } from '../../host/lanes/move-entries.js';
 import { coveredDirectory } from './mount-target.js';
 import { entryOf, openCreating, openDirectory, overridden, setOwnership } from './volume-directories.js';
 
@@ -78,12 +78,8 @@ async function moveUp(copy: InitialCopy, directory: FileHandle): Promise<void> {
   const complete = await openDirectory(entryOf(directory, COMPLETE));
   try {
     await setOwnership(directory, overridden(await complete.stat(), copy.chosen));
-    // Latin-1 keeps the bytes of names that are not UTF-8.
-    for (const name of await readdir(entryOf(complete, '.'), 'latin1')) {
-      const pathIn = (parent: FileHandle): Buffer => Buffer.from(entryOf(parent, name), 'latin1');
-      // A file that a different container has created during the copy stays.
-      if ((await ifPresent(lstat(pathIn(directory)))) === undefined) await rename(pathIn(complete), pathIn(directory));
-    }
+    // A file that a different container has created during the copy stays.
+    await moveEntries(complete.path, directory.path);
   } finally {
     await complete.close();
   }

@@ -1,10 +1,10 @@
-import { existsSync } from 'node:fs';
-import { readFile, rename, writeFile } from 'node:fs/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity, signalProcess } from '../../host/kernel/detached.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { run } from '../../host/programs/process.js';
 import type { RunRecord } from '../run-record.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { readFile, rename, writeFile } from '../../host/lanes/files.js';
 import { interceptionPolicy } from './interception.js';
 import type { InstanceFiles } from './lxc-start.js';
 import type { SidecarAgent } from './sidecar-agent.js';

@@ -1,9 +1,9 @@
-import { readFile, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { controllerDir, type CgroupLayout, type ContainerGroups } from '../../host/kernel/cgroup.js';
 import { type MountEntry, parseMountinfo } from '../../host/disks/mount.js';
 import type { InstanceFigures, MeasuredInstance, NetworkFigures } from '../capabilities/measuring.js';
+import { readFile, statfs } from '../../host/lanes/files.js';
 import { type Figures, memoryState, processCount } from './lxc-state.js';
 import type { AgentInterface } from './sidecar-agent.js';
 

@@ -1,8 +1,8 @@
-import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { isRunning, type ProcessIdentity } from '../../host/kernel/detached.js';
 import { peerProcess, pidNamespaceOf } from '../../host/kernel/pid-namespaces.js';
 import type { Guest } from '../capabilities/guest-connections.js';
+import { readFileSync } from '../../host/lanes/blocking.js';
 import type { RunningContainer } from './running-container.js';
 
 /** Pid namespace of a container's init process; empty when that has ended. */

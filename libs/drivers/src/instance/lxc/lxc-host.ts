@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { readdir, readFile, stat } from 'node:fs/promises';
 import { release, totalmem, uptime } from 'node:os';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
@@ -7,6 +5,8 @@ import { ifInstalled, ifPresent } from '../../host/files/if-present.js';
 import { detectCgroups, type CgroupLayout } from '../../host/kernel/cgroup.js';
 import { type NumaNodes, readNumaNodes } from '../../host/resources/numa-nodes.js';
 import { run } from '../../host/programs/process.js';
+import { readFileSync } from '../../host/lanes/blocking.js';
+import { readdir, readFile, stat } from '../../host/lanes/files.js';
 import { SHOWN_PATHS, type Lxcfs, type LxcHost } from './lxc-config.js';
 
 /** Facts about this host that do not change while the daemon runs. */

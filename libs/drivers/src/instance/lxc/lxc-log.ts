@@ -1,5 +1,5 @@
-import { readFile } from 'node:fs/promises';
 import { ifPresent } from '../../host/files/if-present.js';
+import { readFile } from '../../host/lanes/files.js';
 import { parseRawLxc } from './lxc-config.js';
 
 /** How much of the end of a log is searched for errors, in bytes. */

@@ -1,5 +1,3 @@
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { chmod, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -7,6 +5,8 @@ import { run } from '../../host/programs/process.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { startCommands } from '../nics/host-interface.js';
 import { requireLease } from '../lease/member-lease.js';
+import { mkdirSync, readdirSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { chmod, rename, rm, stat, writeFile } from '../../host/lanes/files.js';
 import { BPFFS_ERRORS, renderLxcConfig, type LxcFiles } from './lxc-config.js';
 import { type HostFacts, lackOfInterception } from './lxc-host.js';
 import { interceptionPolicy, interceptionRules } from './interception.js';

@@ -1,6 +1,4 @@
-import { lstatSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { access, constants, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
@@ -64,6 +62,8 @@ import { filesOf, startContainer, startErrors, type LxcPaths } from './lxc-start
 import { requireFreeHostNames } from '../nics/host-names.js';
 import { NicHostSide } from '../nics/nic-host-side.js';
 import { readRunRecord } from '../run-record.js';
+import { lstatSync } from '../../host/lanes/blocking.js';
+import { access, constants, mkdir, mkdtemp, readdir, rm, writeFile } from '../../host/lanes/files.js';
 import type { Helper } from './running-container.js';
 import { mappedRootOf, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';

@@ -1,5 +1,3 @@
-import { lstatSync } from 'node:fs';
-import { chmod, chown, lstat, mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -12,6 +10,8 @@ import { idMapText, rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { DeviceNode, Subdirectory } from '../spec/made-source.js';
+import { lstatSync } from '../../host/lanes/blocking.js';
+import { chmod, chown, lstat, mkdir, readdir, rm, rmdir, stat } from '../../host/lanes/files.js';
 import { mountTmpfs } from './tmpfs-mounts.js';
 import { openCreating } from './volume-directories.js';
 

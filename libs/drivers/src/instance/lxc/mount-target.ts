@@ -1,8 +1,8 @@
-import { readlinkSync } from 'node:fs';
-import { lstat, readlink } from 'node:fs/promises';
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent, isMissing } from '../../host/files/if-present.js';
 import type { MountSpec } from '../spec/mount.js';
+import { readlinkSync } from '../../host/lanes/blocking.js';
+import { lstat, readlink } from '../../host/lanes/files.js';
 
 /** As many as the kernel follows. */
 const LINKS_MAX = 40;

@@ -4,7 +4,6 @@
  * LXC runs a mount hook through `/bin/sh` on the host's file system, with the variables of the container's init. Users and images
  * choose those. So the hook gets none of them, and those that would change what `/bin/sh` itself loads are refused.
  */
-import { chown, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
@@ -14,6 +13,7 @@ import { isPresent } from '../../host/files/if-present.js';
 import { installAdvice } from '../../host/programs/packages.js';
 import { rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
+import { chown, readFile, rm, writeFile } from '../../host/lanes/files.js';
 
 const TOOL = 'nvidia-container-cli';
 

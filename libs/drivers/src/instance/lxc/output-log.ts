@@ -5,13 +5,26 @@
  * the position of its first byte in the whole output. So nothing is copied, and a position stays valid when files are rotated or joined.
  * The calls are synchronous, so that no two of them interleave.
  */
-import { closeSync, existsSync, linkSync, mkdirSync, openSync, readdirSync, readFileSync, readSync } from 'node:fs';
-import { renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { LOG_FILES_DEFAULT, LOG_SIZE_DEFAULT } from '@incus/api/instances/oci-process.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import type { Output, OutputRange } from '../capabilities/application-records.js';
+import {
+  closeSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from '../../host/lanes/blocking.js';
 
 export const OUTPUT_DIRECTORY = 'output';
 const READ_BYTES_MAX = 1024 ** 2;

@@ -1,10 +1,10 @@
-import { mkdir, readFile, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, type ProcessIdentity, signalProcess, startDetached } from '../../host/kernel/detached.js';
 import { unmountBelow } from '../../host/disks/mount.js';
 import { readRecord, writeRecord } from '../../host/files/record-file.js';
+import { mkdir, readFile, rmdir } from '../../host/lanes/files.js';
 import type { Lxcfs } from './lxc-config.js';
 import { findLxcfs } from './lxc-host.js';
 import type { LxcPaths } from './lxc-start.js';

@@ -1,8 +1,8 @@
-import { realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { mountPointsBelow } from '../../host/disks/mount.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
+import { realpath, stat } from '../../host/lanes/files.js';
 import { isInDev } from './device-access.js';
 
 /**

@@ -1,6 +1,4 @@
 /** Containers that use the network namespace of the host or of a different container (`oci.network`). */
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { networkOwnerOf, sharedNetworkError } from '@incus/api/instances/oci-network.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -8,6 +6,8 @@ import { invalid } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity } from '../../host/kernel/detached.js';
 import type { ContainerSpec, SharedNetwork } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { readFile } from '../../host/lanes/files.js';
 import { type ApplicationFiles, applicationFilesOf } from './application-files.js';
 
 type Paths = Parameters<typeof applicationFilesOf>[0];

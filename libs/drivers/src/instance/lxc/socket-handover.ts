@@ -1,9 +1,9 @@
-import { fstatSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
+import { fstatSync } from '../../host/lanes/blocking.js';
 
 /** The daemon's own pings wait at most this long. */
 const LOOK_MS = 1000;

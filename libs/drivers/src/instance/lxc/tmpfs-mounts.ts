@@ -1,4 +1,3 @@
-import { chmod, chown, mkdir, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { ifPresent } from '../../host/files/if-present.js';
 import { unmountBelow } from '../../host/disks/mount.js';
@@ -6,6 +5,7 @@ import { runOk } from '../../host/programs/process.js';
 import { idMapText } from '../spec/id-range.js';
 import type { Ownership, Tmpfs } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';
+import { chmod, chown, mkdir, rmdir, stat } from '../../host/lanes/files.js';
 import { coveredDirectory } from './mount-target.js';
 import { overridden } from './volume-directories.js';
 

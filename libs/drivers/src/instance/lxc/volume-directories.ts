@@ -1,14 +1,13 @@
-import { constants } from 'node:fs';
-import { type FileHandle, mkdir, open } from 'node:fs/promises';
 import { ifPresent } from '../../host/files/if-present.js';
 import type { Ownership } from '../spec/made-source.js';
+import { constants, type FileHandle, mkdir, open } from '../../host/lanes/files.js';
 
 /** Directories in a volume that a running container may change at the same time. They are used through descriptors, and no link is followed. */
 
 const DIRECTORY = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 
 /** The path of an entry of an open directory, wherever that is by now. */
-export const entryOf = (directory: FileHandle, name: string): string => `/proc/self/fd/${directory.fd}/${name}`;
+export const entryOf = (directory: FileHandle, name: string): string => `${directory.path}/${name}`;
 
 export const openDirectory = (path: string): Promise<FileHandle> => open(path, DIRECTORY);
 

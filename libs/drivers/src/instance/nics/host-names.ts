@@ -1,8 +1,8 @@
-import { existsSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
 import type { NicSpec } from '../spec/nic.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 
 /** How long the kernel may take to remove the veth pair of a container that has just stopped, in milliseconds. */
 export const LINGER_MS = 2_000;

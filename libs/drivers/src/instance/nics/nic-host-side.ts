@@ -1,4 +1,3 @@
-import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { addLinks } from '../../host/network/added-links.js';
@@ -10,6 +9,7 @@ import { OpenVSwitch } from '../../ovsdb/open-vswitch.js';
 import { ownRules, type Ruleset } from '../../network/firewall/own-rules.js';
 import { clearSourceFilters, sourceFilter } from '../../network/firewall/source-filter.js';
 import type { NicSpec, SwitchPortSpec } from '../spec/nic.js';
+import { mkdir, rm } from '../../host/lanes/files.js';
 import { bridgeRoutes, changeBridgeRoutes, claimableRoutes, requireFreeRoutes } from './host-routes.js';
 import { bindPort, bridgeOf, confirmLink, requireSwitchOptions } from './switch-ports.js';
 import { releaseVlan, requireVlan } from './parent-vlans.js';

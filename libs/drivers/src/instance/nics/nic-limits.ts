@@ -1,4 +1,3 @@
-import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
@@ -10,6 +9,7 @@ import { chain, NFT_TABLE } from '../../network/firewall/nft-network.js';
 import { ownRules, type Ruleset } from '../../network/firewall/own-rules.js';
 import type { NicLimitValues, NicSpec } from '../spec/nic.js';
 import { unlessMissing } from '../../network/links/link-files.js';
+import { readdir, rm, writeFile } from '../../host/lanes/files.js';
 import { bridgeOf, policingOf } from './switch-ports.js';
 import { egressSteps, ingressSteps, type TcStep } from './tc-steps.js';
 

@@ -1,9 +1,9 @@
-import { existsSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ipBatch } from '../../host/network/ip.js';
 import { linkAttribute, unlessMissing } from '../../network/links/link-files.js';
 import { createVlan, requireSameVlan, type VlanLink } from '../../network/links/vlan-links.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { readdir, readFile } from '../../host/lanes/files.js';
 
 /** The mark is stored on the interface in the kernel, so it disappears with it. */
 const MARK = 'made-for-instances';

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
@@ -7,6 +6,7 @@ import { ipBatch, ipDelete, ipShow } from '../../host/network/ip.js';
 import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import { familyOf, contains, networkOf, parseCidr, parseIp } from '../../network/addresses/ip-address.js';
 import type { NicSpec, RoutedAddresses } from '../spec/nic.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 
 /** Adds the prefix length of a single host to an address that has none. */
 export const single = (address: string): string => (address.includes('/') ? address : `${address}/${familyOf(address) === 4 ? 32 : 128}`);

@@ -1,8 +1,8 @@
-import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ipBatch } from '../../host/network/ip.js';
 import { run, runOk } from '../../host/programs/process.js';
+import { existsSync, readFileSync } from '../../host/lanes/blocking.js';
+import { mkdir, writeFile } from '../../host/lanes/files.js';
 
 /** An interface of the host as it was before an instance got it. */
 export interface TakenInterface {

@@ -1,4 +1,3 @@
-import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
@@ -7,6 +6,7 @@ import { inspectProcess, signalProcess, type ProcessIdentity } from '../../host/
 import { run } from '../../host/programs/process.js';
 import { ownRules } from '../../network/firewall/own-rules.js';
 import type { ProxySpec, RelayedProxy } from '../spec/proxy.js';
+import { mkdir, readdir, readFile, rm, writeFile } from '../../host/lanes/files.js';
 import { addNat, natOwner, natRuleset, removeNat } from './proxy-nat.js';
 
 /** How long a relay may take to exit, in milliseconds. It usually takes about one. */

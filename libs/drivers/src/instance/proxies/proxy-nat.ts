@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { joinHostPort } from '@incus/base/host-port.js';
 import { type PortRange, portRangeText } from '@incus/api/values/port-range.js';
@@ -9,6 +8,7 @@ import { BRIDGES, chain, dropChains, NFT_TABLE } from '../../network/firewall/nf
 import { ownRules } from '../../network/firewall/own-rules.js';
 import type { NatProxy } from '../spec/proxy.js';
 import { canonicalValue } from '../../network/addresses/canonical-values.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 
 /** Runs of consecutive ports, in the order given. */
 function rangesOf(ports: readonly number[]): PortRange[] {

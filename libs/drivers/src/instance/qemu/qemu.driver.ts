@@ -1,4 +1,3 @@
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { isTrueOrEmpty } from '@incus/api/values/go-text.js';
@@ -51,6 +50,7 @@ import { takeScreenshot } from './process/screenshot.js';
 import { connectToVnc } from './process/vnc-connection.js';
 import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
 import type { GuestWatching } from '../capabilities/guest-watching.js';
+import { readdir, rm } from '../../host/lanes/files.js';
 import { refuseWrappedDisks } from './devices/wrapped-disks.js';
 import { launch } from './lifecycle/launch.js';
 import { copyLive, endLocally, receiveLive, resumeLocally, sendLive } from './lifecycle/live-migration.js';

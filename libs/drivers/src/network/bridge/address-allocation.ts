@@ -1,4 +1,3 @@
-import { readdir, readFile } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import type { BridgeSettings, FamilySettings } from '../config/bridge-settings.js';
 import { contains, eui64Address, formatIp, nthAddress, parseIp, type IpAddress, type IpFamily } from '../addresses/ip-address.js';
@@ -8,6 +7,7 @@ import type { NicReservation } from '../driver.js';
 import { parseLeaseFile } from './leases.js';
 import { parseRange, type IpRange } from '../config/network-rules.js';
 import { unlessMissing } from '../links/link-files.js';
+import { readdir, readFile } from '../../host/lanes/files.js';
 
 /** The addresses in use on a network, from the view of one NIC. */
 export interface Allocations {

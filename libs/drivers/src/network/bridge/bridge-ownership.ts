@@ -1,8 +1,8 @@
-import { rm } from 'node:fs/promises';
 import { ipBatch } from '../../host/network/ip.js';
 import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { BridgeParts, ObservedBridge, ObservedPort } from './bridge-links.js';
 import { exists, linkAttribute } from '../links/link-files.js';
+import { rm } from '../../host/lanes/files.js';
 
 /** What the daemon has put on the host for a bridge. */
 interface BridgeRecord extends BridgeParts {

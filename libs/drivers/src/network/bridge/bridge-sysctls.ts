@@ -1,9 +1,9 @@
-import { writeFile } from 'node:fs/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { ignoreRouters } from '../../host/network/forwarding.js';
 import { readSysctl, setSysctl } from '../../host/network/sysctl.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { exists } from '../links/link-files.js';
+import { writeFile } from '../../host/lanes/files.js';
 
 export async function setInterfaceSysctls(name: string, settings: BridgeSettings, warn: (message: string) => void): Promise<void> {
   // Without it the kernel drops a new address of the same subnet together with the old one.

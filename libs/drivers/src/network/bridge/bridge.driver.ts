@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
 import { messageOf } from '@incus/base/fault.js';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import { macOfPattern } from '@incus/api/values/mac-pattern.js';
@@ -11,6 +10,7 @@ import type { KnownNic, NetworkDriver, NetworkSpec, NicRelease, NicReservation, 
 import { rulesetOf } from '../firewall/nft-network.js';
 import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
+import { writeFile } from '../../host/lanes/files.js';
 import { isRangeFull, pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
 import { checkBridgeAddresses } from './bridge-addresses.js';
 import { enableHairpin } from './hairpin-ports.js';

@@ -1,5 +1,5 @@
 /** Files that dnsmasq reads after it has dropped its privileges. */
-import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from '../../host/lanes/blocking.js';
 
 export function readText(path: string): string | undefined {
   try {

@@ -1,4 +1,3 @@
-import { rm } from 'node:fs/promises';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ipBatch, ipShow } from '../../host/network/ip.js';
@@ -8,6 +7,7 @@ import type { ExternalInterface } from '../config/bridge-settings.js';
 import type { HostBridge } from './host-bridge.js';
 import type { IpLink } from '../links/interface-state.js';
 import { createVlan, isOwnVlan } from '../links/vlan-links.js';
+import { rm } from '../../host/lanes/files.js';
 
 /** An interface that the daemon attached to the bridge. It is recorded in a file, so that a later run can detach it. */
 interface Attached {

@@ -1,5 +1,5 @@
-import { readdir, writeFile } from 'node:fs/promises';
 import { filtersBridges } from '../firewall/bridge-netfilter.js';
+import { readdir, writeFile } from '../../host/lanes/files.js';
 
 /**
  * With bridge netfilter, turns on hairpin mode for the ports of guests, so that an instance can reach itself through a forward.

@@ -1,5 +1,5 @@
-import { type FSWatcher, watch } from 'node:fs';
 import { basename, dirname } from 'node:path';
+import { type FSWatcher, watch } from '../../host/lanes/blocking.js';
 
 /** dnsmasq empties its lease file and writes it again. */
 const WRITTEN_MS = 10;

@@ -1,7 +1,7 @@
-import { readdir } from 'node:fs/promises';
 import { ipBatch, ipShow } from '../../host/network/ip.js';
 import type { IpLink } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
+import { readdir } from '../../host/lanes/files.js';
 import { createLine, observeLines, parseObserved, tunnelRemoval } from './bridge-links.js';
 import type { BridgeOwnership } from './bridge-ownership.js';
 import type { HostBridge } from './host-bridge.js';

@@ -1,4 +1,3 @@
-import { chmod, mkdir, readFile, rename, rm } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { Undo } from '@incus/base/undo.js';
@@ -13,6 +12,7 @@ import { networkClearRuleset } from '../firewall/nft-network.js';
 import { ownRules } from '../firewall/own-rules.js';
 import { exists, unlessMissing } from '../links/link-files.js';
 import type { OvnAccess } from '../network-type.js';
+import { chmod, mkdir, readFile, rename, rm } from '../../host/lanes/files.js';
 import { bridgeFaults } from './bridge-faults.js';
 import { bridgeBatch, type ObservedPort, tunnelBatch, wantedParts } from './bridge-links.js';
 import { BridgeOwnership } from './bridge-ownership.js';

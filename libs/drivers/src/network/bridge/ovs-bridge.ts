@@ -1,4 +1,3 @@
-import { rm, writeFile } from 'node:fs/promises';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { ipBatch, ipShow } from '../../host/network/ip.js';
@@ -7,6 +6,7 @@ import { SwitchBridge } from '../../ovsdb/switch-bridge.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import type { IpLink } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
+import { rm, writeFile } from '../../host/lanes/files.js';
 import { observeLines, parseObserved, tunnelRemoval } from './bridge-links.js';
 import type { BridgeOwnership } from './bridge-ownership.js';
 import { inspect } from './external-interfaces.js';

@@ -1,5 +1,5 @@
-import { readdir } from 'node:fs/promises';
 import { ipBatch } from '../../host/network/ip.js';
+import { readdir } from '../../host/lanes/files.js';
 import { exists, linkAttribute } from './link-files.js';
 
 /** Interface types of unmanaged networks in `GET /1.0/networks`. */

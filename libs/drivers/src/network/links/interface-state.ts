@@ -1,8 +1,8 @@
-import { readdir, readFile } from 'node:fs/promises';
 import { notFound } from '@incus/base/fault.js';
 import type { NetworkState, NetworkStateAddress } from '@incus/api/networks/network.js';
 import { ipShow } from '../../host/network/ip.js';
 import { isInterfaceName } from '@incus/api/values/value-checks.js';
+import { readdir, readFile } from '../../host/lanes/files.js';
 import { unlessMissing } from './link-files.js';
 
 /** What `ip -s -d -j addr show` says about one interface, as far as it is used. */

@@ -1,4 +1,4 @@
-import { access, readFile } from 'node:fs/promises';
+import { access, readFile } from '../../host/lanes/files.js';
 
 /** An interface that is being removed answers with EINVAL or ENODEV. ENOTDIR is for files such as `bonding_masters`. */
 const MISSING: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ENODEV', 'EINVAL']);

@@ -1,4 +1,3 @@
-import { rmSync } from 'node:fs';
 import { makeDirectory, replaceChanged, replaceDirectory } from '../bridge/dnsmasq-files.js';
 import { parseLeaseFile } from '../bridge/leases.js';
 import type { ManagedBridges } from '../bridge/managed-bridges.js';
@@ -6,6 +5,7 @@ import { macTags, nicOptions } from '../bridge/project-names.js';
 import { gatewayText, usesDnsmasq } from '../config/bridge-settings.js';
 import type { MeshPort } from '../config/mesh-spec.js';
 import { projectSearch } from '../config/project-search.js';
+import { rmSync } from '../../host/lanes/blocking.js';
 import { namesOfPort } from './mesh-names.js';
 import { addressesOf, type MeshPlan } from './mesh-plan.js';
 

@@ -1,8 +1,8 @@
-import { readdir, rm } from 'node:fs/promises';
 import { invalid } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { isWireguardName, sharesWireguardPort } from '../links/host-names.js';
 import { unlessMissing } from '../links/link-files.js';
+import { readdir, rm } from '../../host/lanes/files.js';
 import { convergeTunnel, removePlainTunnel } from './mesh-links.js';
 import type { MeshPlan } from './mesh-plan.js';
 import { WireguardKey } from './wireguard-key.js';

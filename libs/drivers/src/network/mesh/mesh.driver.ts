@@ -1,4 +1,3 @@
-import { writeFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import { bridgeNetworkNameError } from '@incus/api/values/names.js';
@@ -15,6 +14,7 @@ import { policyOf } from '../firewall/nft-network.js';
 import { hostNameOf } from '../links/host-names.js';
 import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
+import { writeFile } from '../../host/lanes/files.js';
 import { MeshDnsmasq } from './mesh-dnsmasq.js';
 import { MeshEncryption } from './mesh-encryption.js';
 import { changePortEntries, convergeEntries, entryFaults } from './mesh-entries.js';

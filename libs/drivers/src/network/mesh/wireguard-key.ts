@@ -1,6 +1,6 @@
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto';
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { readSmallFile } from '../../host/files/if-present.js';
+import { mkdirSync, renameSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 
 /** What precedes the 32 bytes of an X25519 key in PKCS #8. */
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b656e04220420', 'hex');

@@ -2,8 +2,6 @@
  * One WireGuard interface, of the kernel or of wireguard-go. That program outlives the daemon and needs no pid file: it ends with its
  * interface, and its interface with it.
  */
-import { existsSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import { startDetached } from '../../host/kernel/detached.js';
@@ -11,6 +9,8 @@ import { ipBatch, ipDelete, ipShow } from '../../host/network/ip.js';
 import { setSysctl } from '../../host/network/sysctl.js';
 import { run, runOk } from '../../host/programs/process.js';
 import type { IpLink } from '../links/interface-state.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { readFile, rm, writeFile } from '../../host/lanes/files.js';
 import type { WireguardPlan } from './wireguard-plan.js';
 
 /** The kernel limits a tunnel's MTU by this one. A packet that is too large for the underlay is fragmented after its encryption. */

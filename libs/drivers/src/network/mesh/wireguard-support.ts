@@ -1,7 +1,7 @@
-import { existsSync } from 'node:fs';
 import { hasModule } from '../../host/checks/module-check.js';
 import { findProgram } from '../../host/programs/find-program.js';
 import { installAdvice } from '../../host/programs/packages.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 
 /** Asking starts a program, and a kernel does not lose the ability. */
 let isInKernel = false;

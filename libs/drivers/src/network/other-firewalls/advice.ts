@@ -1,8 +1,8 @@
 /** The commands by which an operator lets blocked flows through, also after a reload and a reboot. */
-import { readFile } from 'node:fs/promises';
 import { portRangeText } from '@incus/api/values/port-range.js';
 import { shellCommand } from '@incus/base/shell-command.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { readFile } from '../../host/lanes/files.js';
 import type { BlockedFlow } from './blocked-flows.js';
 import { DOCKER_CHAIN, hasUfw, isOfIptables } from './filter-table.js';
 import type { Flow } from './flow.js';

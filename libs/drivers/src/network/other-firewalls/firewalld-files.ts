@@ -1,8 +1,8 @@
 /** The permanent configuration that the daemon keeps in firewalld: a zone for its bridges, and policies. `deploy/debian/postrm` knows the names too. */
-import { readdir, readFile } from 'node:fs/promises';
 import { editConfigFile } from '../../host/files/config-file.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { isProjectBridge, PROJECT_PREFIX } from '../links/host-names.js';
+import { readdir, readFile } from '../../host/lanes/files.js';
 import type { Flow } from './flow.js';
 import { linkText, richRule } from './rule-texts.js';
 

@@ -1,5 +1,4 @@
 /** Reads what decides about a packet on this host. */
-import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { ifInstalled, ifPresent } from '../../host/files/if-present.js';
 import { type DefaultRoute, defaultRoute } from '../../host/network/ip.js';
@@ -7,6 +6,7 @@ import { listNft } from '../../host/network/nft.js';
 import { run, runOk } from '../../host/programs/process.js';
 import type { IpFamily } from '../addresses/ip-address.js';
 import { NFT_TABLE } from '../firewall/nft-network.js';
+import { readFile } from '../../host/lanes/files.js';
 import { type FilterTable, isOfIptables } from './filter-table.js';
 import { parseIptables } from './iptables-listing.js';
 import { filteringTables, parseNftTable, type TableHead } from './nft-listing.js';

@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { editConfigFile } from '../../host/files/config-file.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { readFile } from '../../host/lanes/files.js';
 import type { BlockedFlow } from './blocked-flows.js';
 import { type FilterTable, hasFirewalld, hasUfw } from './filter-table.js';
 import type { Traffic } from './flow.js';

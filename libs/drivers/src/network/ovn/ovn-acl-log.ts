@@ -1,5 +1,5 @@
-import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { createReadStream } from '../../host/lanes/streams.js';
 
 /** Where OVN's controller writes on every member. */
 export const CONTROLLER_LOG = '/var/log/ovn/ovn-controller.log';

@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os';
-import { readFile } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { parseIp, sameIp } from '../addresses/ip-address.js';
+import { readFile } from '../../host/lanes/files.js';
 
 /** The overhead of a Geneve tunnel per packet, by the address family of the underlay. */
 const TUNNEL_BYTES = { 4: 58, 6: 78 } as const;

@@ -1,4 +1,3 @@
-import { mkdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
@@ -13,6 +12,7 @@ import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
 import { checkParentConfig, checkUplinkRanges, type ParentNetworkType } from './parent-rules.js';
 import { createVlan, isOwnVlan, requireSameVlan } from '../links/vlan-links.js';
+import { mkdir, readFile, rename, rm } from '../../host/lanes/files.js';
 
 type Config = Readonly<Record<string, string>>;
 

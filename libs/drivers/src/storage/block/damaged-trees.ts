@@ -1,9 +1,9 @@
-import { existsSync } from 'node:fs';
 import { relative } from 'node:path';
 import { Fault, publicMessageOf } from '@incus/base/fault.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { COVER, isMountPoint, unmountPlace } from './mounted-places.js';
 import { type OnProblem, runOk } from '../programs/programs.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 
 /** The volumes of a pool that could not be mounted or activated. The pool works without them, and each use tries again. */
 export class DamagedTrees {

@@ -1,6 +1,6 @@
-import { existsSync, lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEVICE_LINK } from '../../disk/disk-file.js';
+import { existsSync, lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from '../../host/lanes/blocking.js';
 import { makePlace } from './mounted-places.js';
 
 /** Places of disks: directories that hold a link to the device while it can be used. */

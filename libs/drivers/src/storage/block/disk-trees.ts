@@ -1,6 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
-import { open } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { Locks } from '@incus/base/locks.js';
 import { invalid } from '@incus/base/fault.js';
@@ -18,6 +16,18 @@ import { cloneBriefly, type FileTrees, type ForeignObject, type ForeignSearch, t
 import { requireUnchanged } from '../config/volume-config.js';
 import { copyBesideDisk, isDisk, stateBytesOf } from '../layout/volume-content.js';
 import { disksOf, FORMER, inSnapshots, sourcePath, STAGING, STEPS } from '../layout/volume-layout.js';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  writeFileSync,
+} from '../../host/lanes/blocking.js';
+import { open } from '../../host/lanes/files.js';
 
 /** Trees that are disks. Their paths are those of their volumes, in the places of {@link disksOf}. */
 export interface DiskTrees extends FileTrees {

@@ -1,5 +1,3 @@
-import { chmodSync, existsSync, rmdirSync } from 'node:fs';
-import { statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { KeyTexts } from '@incus/api/values/key-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
@@ -14,6 +12,8 @@ import type { Copier } from '../trees/tree-copy.js';
 import { type Rules, settingOf, tooSmall } from '../config/volume-config.js';
 import { safe } from '@incus/api/values/key-rules.js';
 import { GUARDED_VOLUME_RULES } from '@incus/api/values/volume-guards.js';
+import { chmodSync, existsSync, rmdirSync } from '../../host/lanes/blocking.js';
+import { statfs } from '../../host/lanes/files.js';
 
 /** File systems on block devices: logical volumes, ZFS volumes and RBD images. */
 

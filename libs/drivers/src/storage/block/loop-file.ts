@@ -1,10 +1,10 @@
-import { constants, existsSync, statfsSync, statSync } from 'node:fs';
-import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { PoolSpec } from '../contract/specs.js';
+import { constants, mkdir, open, rm } from '../../host/lanes/files.js';
+import { existsSync, statfsSync, statSync } from '../../host/lanes/blocking.js';
 
 /** The file that a pool lives in when no disk is given: INCUS_DIR/disks/NAME.img. */
 

@@ -1,5 +1,3 @@
-import { existsSync, mkdirSync } from 'node:fs';
-import { readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '../../host/files/if-present.js';
 import { type MountEntry, mountPointsBelow, readMounts, unmountFileSystem } from '../../host/disks/mount.js';
@@ -7,6 +5,8 @@ import type { PoolSpec } from '../contract/specs.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';
 import { CONTENT_FOLDERS, FOLDERS, FORMER, STAGING, stagingPath } from '../layout/volume-layout.js';
+import { existsSync, mkdirSync } from '../../host/lanes/blocking.js';
+import { readdir, rename, rmdir } from '../../host/lanes/files.js';
 
 /**
  * Pools whose trees are file systems of their own: each has a directory in the pool, on which it is mounted. What there is, the file

@@ -1,7 +1,7 @@
-import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
+import { existsSync, writeFileSync } from '../../host/lanes/blocking.js';
 
 const markerOf = (pool: PoolSpec): string => join(pool.path, HOLDS, 'used');
 

@@ -1,5 +1,3 @@
-import { existsSync, statSync } from 'node:fs';
-import { rm, rmdir, stat, statfs, truncate } from 'node:fs/promises';
 import { dirname, isAbsolute, normalize } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, invalid } from '@incus/base/fault.js';
@@ -13,6 +11,8 @@ import { createLoopFile, daemonFolder, hasLoopFile, isOnLoopFile, loopFile, newL
 import { createSubvolume, hasNested, isSubvolume, removeSubvolume } from './subvolumes.js';
 import { argumentsOf } from '../block/file-systems.js';
 import { isDaemonDirectory } from '../layout/pool-source.js';
+import { existsSync, statSync } from '../../host/lanes/blocking.js';
+import { rm, rmdir, stat, statfs, truncate } from '../../host/lanes/files.js';
 
 type Config = Readonly<Record<string, string>>;
 

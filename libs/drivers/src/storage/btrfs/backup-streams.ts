@@ -1,4 +1,3 @@
-import { chmod, mkdir, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -10,6 +9,7 @@ import type { Command } from '../transport/stream-programs.js';
 import { isDisk } from '../layout/volume-content.js';
 import type { ReceiveRequest, SendRequest, StreamFile } from '../contract/backups.js';
 import { closeVolume, snapshotPath, snapshotsPath, stagingPath, TRASH, volumePath } from '../layout/volume-layout.js';
+import { chmod, mkdir, readdir, readFile, rename, rm, rmdir, writeFile } from '../../host/lanes/files.js';
 import { headerYaml, parseHeader, streamFileName, type StreamedSubvolume } from './stream-header.js';
 import {
   clearPlace,

@@ -1,5 +1,3 @@
-import { chmodSync } from 'node:fs';
-import { readdir, rmdir, statfs } from 'node:fs/promises';
 import { dirname, join, normalize } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import type { Undo } from '@incus/base/undo.js';
@@ -11,6 +9,8 @@ import { type OnProblem, reporting } from '../programs/programs.js';
 import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { isDirectory, makeFolder, makeFolders, STAGING, TRASH } from '../layout/volume-layout.js';
+import { chmodSync } from '../../host/lanes/blocking.js';
+import { readdir, rmdir, statfs } from '../../host/lanes/files.js';
 import {
   createBacking,
   fillConfig,

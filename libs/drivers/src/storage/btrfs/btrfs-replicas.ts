@@ -1,4 +1,3 @@
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import type { ReplicaOrder } from '../contract/replicas.js';
@@ -7,6 +6,7 @@ import { freeVolumePath, stagingPath, TRASH, volumePath } from '../layout/volume
 import { runOk } from '../programs/programs.js';
 import { receiveStream, sendStream } from '../transport/stream-programs.js';
 import type { NativeReplicas } from '../tree-driver/tree-parts.js';
+import { mkdir } from '../../host/lanes/files.js';
 import { takeReceived } from './backup-streams.js';
 import { hasNested, isSubvolume, removeSubvolume, setReadOnly, snapshotSubvolume } from './subvolumes.js';
 

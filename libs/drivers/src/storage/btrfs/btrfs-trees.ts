@@ -1,5 +1,3 @@
-import { chmodSync } from 'node:fs';
-import { rename } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { CopySource, PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { fileDisk } from '../../disk/disk-file.js';
@@ -20,6 +18,8 @@ import {
 } from './subvolumes.js';
 import { transferSubvolume } from './transfer.js';
 import { renameDurably, syncFileSystem } from '../trees/durable.js';
+import { chmodSync } from '../../host/lanes/blocking.js';
+import { rename } from '../../host/lanes/files.js';
 
 /** Trees of one pool as subvolumes. */
 export class BtrfsTrees implements Trees {

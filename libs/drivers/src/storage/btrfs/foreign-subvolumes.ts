@@ -1,9 +1,9 @@
-import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { commandLine } from '../trees/foreign-objects.js';
 import type { ForeignObject } from '../trees/trees.js';
 import { FOLDERS, FORMER } from '../layout/volume-layout.js';
 import { DISK_FILE } from '../../disk/disk-file.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 import { isSubvolume, nestedSubvolumes } from './subvolumes.js';
 
 export const foreignSubvolume = (path: string): ForeignObject => ({

@@ -1,4 +1,3 @@
-import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
@@ -6,6 +5,7 @@ import { type Channel, receiveDocument, sendDocument } from '../transport/channe
 import { receiveStream, sendStream } from '../transport/stream-programs.js';
 import type { ReceiveOrder, SendOrder, TransferType } from '../transport/volume-transfer.js';
 import { freeVolumePath, snapshotPath, sourcePath, stagingPath, TRASH } from '../layout/volume-layout.js';
+import { mkdir, readdir } from '../../host/lanes/files.js';
 import { freeze, receiveCommand, receiveInto, type Receiver, requireRoots, takeReceived } from './backup-streams.js';
 import { parseHeader, type StreamedSubvolume } from './stream-header.js';
 import { isSubvolume, removeSubvolume } from './subvolumes.js';

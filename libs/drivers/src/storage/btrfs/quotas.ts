@@ -1,5 +1,3 @@
-import { existsSync, lstatSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { run, runOk } from '../programs/programs.js';
 import type { TreeLimits } from '../trees/back-end.js';
@@ -7,6 +5,8 @@ import { rootId } from './subvolumes.js';
 import type { VolumeSpec } from '../contract/specs.js';
 import { DISK_FILE } from '../../disk/disk-file.js';
 import { isDisk } from '../layout/volume-content.js';
+import { existsSync, lstatSync } from '../../host/lanes/blocking.js';
+import { readFile } from '../../host/lanes/files.js';
 
 const SYSFS = '/sys/fs/btrfs';
 /** Bit of `limit_flags`: the limit on referenced bytes counts (BTRFS_QGROUP_LIMIT_MAX_RFER). */

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { lstatSync } from 'node:fs';
-import { lstat, readdir, rename, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { requireNoMounts } from '../trees/foreign-objects.js';
 import { run, runOk } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';
+import { lstatSync } from '../../host/lanes/blocking.js';
+import { lstat, readdir, rename, rmdir } from '../../host/lanes/files.js';
 
 /** Number of the inode that the root directory of every subvolume has (BTRFS_FIRST_FREE_OBJECTID). */
 const ROOT_INODE = 256;

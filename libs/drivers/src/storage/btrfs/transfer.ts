@@ -1,8 +1,8 @@
-import { mkdir, readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { pipeStream } from '../transport/stream-programs.js';
+import { mkdir, readdir } from '../../host/lanes/files.js';
 import { clearPlace, copySubvolume, isReadOnly, nestedSubvolumes, removeSubvolume, setReadOnly, snapshotSubvolume } from './subvolumes.js';
 
 /** Directories of two pools in which trees are made and removed; nobody else looks into them. */

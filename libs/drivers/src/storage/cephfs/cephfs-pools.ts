@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { mkdir, rmdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Clock } from '@incus/base/clock.js';
 import { conflict, Fault, invalid } from '@incus/base/fault.js';
@@ -10,6 +9,7 @@ import type { PoolResources, Pools } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';
 import { isDirectory, MEMBERS } from '../layout/volume-layout.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
+import { mkdir, rmdir } from '../../host/lanes/files.js';
 import { outputOf, runBounded } from './bounded-programs.js';
 import { CEPHFS_POOL_KEYS, sourceOf } from './cephfs-keys.js';
 import { CONTENT, JOURNAL, ownRootOf } from './cephfs-layout.js';

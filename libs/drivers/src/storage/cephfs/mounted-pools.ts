@@ -1,4 +1,3 @@
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
@@ -6,6 +5,7 @@ import { CephClient } from '../ceph/ceph-client.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { MEMBERS, STAGING } from '../layout/volume-layout.js';
 import type { OnProblem } from '../programs/programs.js';
+import { mkdir } from '../../host/lanes/files.js';
 import { isMissing, outputOf, runBounded, runPlainly } from './bounded-programs.js';
 import { CephfsFiles } from './cephfs-files.js';
 import { parsePlace, sourceOf } from './cephfs-keys.js';

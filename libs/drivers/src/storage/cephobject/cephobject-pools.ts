@@ -1,10 +1,10 @@
-import { mkdir, rmdir } from 'node:fs/promises';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { validatePoolConfig } from '../config/volume-config.js';
 import type { PoolResources, Pools } from '../contract/pools.js';
 import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';
+import { mkdir, rmdir } from '../../host/lanes/files.js';
 import { CLUSTER, ENDPOINT, POOL_KEYS, PRISTINE, USER } from './cephobject-keys.js';
 import { RadosgwAdmin } from './radosgw-admin.js';
 import { INCUS_ADMIN } from './radosgw-buckets.js';

@@ -1,10 +1,10 @@
 import { webcrypto } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import type { Config } from '../contract/specs.js';
 import { type S3Signer, signedRequest } from '../transport/s3-signing.js';
+import { readFile } from '../../host/lanes/files.js';
 import { CERTIFICATE, ENDPOINT } from './cephobject-keys.js';
 
 export interface GatewayRequest {

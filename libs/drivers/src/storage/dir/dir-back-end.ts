@@ -1,4 +1,3 @@
-import { readdir, rmdir, stat, statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { bindMount, mountPointsBelow, unmountBelow } from '../../host/disks/mount.js';
@@ -14,6 +13,7 @@ import { DirTrees } from './dir-trees.js';
 import { hasOtherMembers, isShared, ownRootOf } from './shared-directory.js';
 import { SpareClones, type SpareOptions } from './spare-clones.js';
 import { isDaemonDirectory } from '../layout/pool-source.js';
+import { readdir, rmdir, stat, statfs } from '../../host/lanes/files.js';
 
 /**
  * A pool is the directory INCUS_DIR/storage-pools/NAME, or a bind mount of its `source` there. It has no quotas and reports no usage,

@@ -1,4 +1,3 @@
-import { mkdirSync, renameSync } from 'node:fs';
 import { fileDisk } from '../../disk/disk-file.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import { sourcePath } from '../layout/volume-layout.js';
@@ -7,6 +6,7 @@ import { type Copier, copyVolume } from '../trees/tree-copy.js';
 import type { Trash } from '../trees/tree-removal.js';
 import type { Trees } from '../trees/trees.js';
 import { renameDurably, syncFileSystem } from '../trees/durable.js';
+import { mkdirSync, renameSync } from '../../host/lanes/blocking.js';
 
 /** Trees as plain directories. A clone is a copy, with reflinks where the file system has them. */
 export class DirTrees implements Trees {

@@ -1,8 +1,8 @@
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Config, PoolSpec } from '../contract/specs.js';
 import { MEMBERS } from '../layout/volume-layout.js';
+import { readdir } from '../../host/lanes/files.js';
 
 /** A pool whose source is on a file system that all members mount, such as CephFS. Each member has a private directory in it. */
 

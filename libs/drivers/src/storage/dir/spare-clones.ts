@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { rename, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '@incus/base/clock.js';
 import type { ImageSpares, UseImage } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import type { Trash } from '../trees/tree-removal.js';
+import { rename, statfs } from '../../host/lanes/files.js';
 
 export interface SpareOptions {
   /** Images of one pool with a spare, at most; the one launched longest ago loses its spare first. 0: no spares. */

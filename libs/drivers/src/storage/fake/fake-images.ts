@@ -1,10 +1,10 @@
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatYaml } from '@incus/base/yaml-text.js';
 import { readImageMetadata } from '../../image/packing/image-metadata.js';
 import type { ImageFiles, Images, ProgressReport } from '../contract/images.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { volumePath } from '../layout/volume-layout.js';
+import { writeFile } from '../../host/lanes/files.js';
 import type { FakeSteps } from './fake-steps.js';
 import { makeVolume } from './fake-trees.js';
 

@@ -1,4 +1,3 @@
-import { lstat, mkdir, readdir, rm, rmdir, statfs, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
 import { validatePoolConfig } from '../config/volume-config.js';
@@ -7,6 +6,7 @@ import type { Config, PoolSpec, SnapshotRef } from '../contract/specs.js';
 import type { StorageDriverDefinition } from '../driver.js';
 import { isReplicaName } from '../layout/replica-names.js';
 import { FOLDERS } from '../layout/volume-layout.js';
+import { lstat, mkdir, readdir, rm, rmdir, statfs, symlink } from '../../host/lanes/files.js';
 import type { FakeSteps } from './fake-steps.js';
 import { exists } from './fake-trees.js';
 

@@ -1,4 +1,3 @@
-import { cp, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { DISK_FILE, fileDisk, type VolumeDisk } from '../../disk/disk-file.js';
@@ -9,7 +8,9 @@ import { isDisk } from '../layout/volume-content.js';
 import { freeVolumePath, listVolumes, snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { receiveDocument, sendDocument } from '../transport/channel.js';
 import { removeIfEmpty } from '../tree-driver/tree-paths.js';
-import { COPY, filled, readFiles, writeFiles } from './fake-trees.js';
+import { copySmallTree } from '../../host/lanes/copy-tree.js';
+import { mkdir, readdir, rename, rm } from '../../host/lanes/files.js';
+import { filled, readFiles, writeFiles } from './fake-trees.js';
 
 /** Works only between fakes: each update sends all files. */
 export class FakeReplicas implements Replicas {
@@ -29,7 +30,7 @@ export class FakeReplicas implements Replicas {
 
   create(pool: PoolSpec, tree: VolumeSpec, { base, diskBytes }: NewReplica): Promise<void> {
     return filled(volumePath(pool, tree), async (path, disk) => {
-      if (base !== undefined) await cp(sourcePath({ pool, from: base }), path, COPY);
+      if (base !== undefined) await copySmallTree(sourcePath({ pool, from: base }), path);
       else if (diskBytes !== undefined) await disk.fit(diskBytes);
     });
   }

@@ -1,10 +1,11 @@
-import { cp, rename, rm } from 'node:fs/promises';
 import { conflict } from '@incus/base/fault.js';
 import type { Snapshots } from '../contract/snapshots.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef } from '../contract/specs.js';
 import { snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
+import { copySmallTree } from '../../host/lanes/copy-tree.js';
+import { rename, rm } from '../../host/lanes/files.js';
 import type { FakeSteps } from './fake-steps.js';
-import { COPY, exchange, exists, filled, listSnapshots } from './fake-trees.js';
+import { exchange, exists, filled, listSnapshots } from './fake-trees.js';
 
 export class FakeSnapshots implements Snapshots {
   readonly directory = snapshotsPath;
@@ -22,7 +23,7 @@ export class FakeSnapshots implements Snapshots {
     const path = snapshotPath(pool, snapshot);
     if (await exists(path)) throw conflict(`Snapshot path "${path}" already exists`);
     if (typeof source === 'function') return await filled(path, source);
-    await cp(source === undefined ? volumePath(pool, snapshot) : sourcePath(source), path, COPY);
+    await copySmallTree(source === undefined ? volumePath(pool, snapshot) : sourcePath(source), path);
   }
 
   areAtomic(): Promise<boolean> {

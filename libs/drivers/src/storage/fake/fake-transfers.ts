@@ -1,4 +1,3 @@
-import { rename, rm } from 'node:fs/promises';
 import { conflict } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
@@ -6,6 +5,7 @@ import type { Transfers } from '../contract/transfers.js';
 import { snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { receiveDocument, sendDocument } from '../transport/channel.js';
 import { type ReceiveOrder, rsyncType, type SendOrder, type TransferType } from '../transport/volume-transfer.js';
+import { rename, rm } from '../../host/lanes/files.js';
 import type { FakeSteps } from './fake-steps.js';
 import { exists, formerOf, readFiles, writeFiles } from './fake-trees.js';
 

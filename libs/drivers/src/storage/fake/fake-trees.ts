@@ -1,4 +1,3 @@
-import { cp, mkdir, readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
 import { fileDisk } from '../../disk/disk-file.js';
@@ -6,8 +5,8 @@ import { ifPresent } from '../../host/files/if-present.js';
 import type { Fill, PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { makeEmptyContent } from '../layout/volume-content.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
-
-export const COPY = { recursive: true, preserveTimestamps: true, verbatimSymlinks: true } as const;
+import { copySmallTree } from '../../host/lanes/copy-tree.js';
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from '../../host/lanes/files.js';
 
 export const formerOf = (path: string): string => `${path}.former`;
 
@@ -15,7 +14,7 @@ const stagedOf = (path: string): string => `${path}.staged`;
 
 /** Keeps the former content. As with a real pool, the volume is whole at any time, or is missing until {@link endExchange}. */
 export async function exchange(path: string, source: string): Promise<void> {
-  await cp(source, stagedOf(path), COPY).catch(async (error: unknown) => {
+  await copySmallTree(source, stagedOf(path)).catch(async (error: unknown) => {
     await endExchange(path);
     throw error;
   });

@@ -1,4 +1,3 @@
-import { cp, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { conflict } from '@incus/base/fault.js';
@@ -21,8 +20,10 @@ import type { Volumes } from '../contract/volumes.js';
 import { isReplicaName } from '../layout/replica-names.js';
 import { fitContent } from '../layout/volume-content.js';
 import { FOLDERS, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
+import { copySmallTree } from '../../host/lanes/copy-tree.js';
+import { readdir, rename, rm } from '../../host/lanes/files.js';
 import type { FakeSteps } from './fake-steps.js';
-import { COPY, endExchange, exchange, exists, filled, formerOf, listSnapshots, makeVolume } from './fake-trees.js';
+import { endExchange, exchange, exists, filled, formerOf, listSnapshots, makeVolume } from './fake-trees.js';
 
 export class FakeVolumes implements Volumes {
   private readonly trees = new Map<string, MemoryTree>();
@@ -66,7 +67,7 @@ export class FakeVolumes implements Volumes {
     await this.steps.run('createVolumeFromCopy', signal);
     const path = volumePath(pool, volume);
     if (await exists(path)) throw conflict(`Volume path "${path}" already exists`);
-    await cp(sourcePath(source), path, COPY);
+    await copySmallTree(sourcePath(source), path);
   }
 
   async copyWithBlankDisk(pool: PoolSpec, volume: VolumeSpec, source: CopySource, signal: AbortSignal): Promise<void> {

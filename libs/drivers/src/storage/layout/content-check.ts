@@ -1,9 +1,9 @@
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { run, TRANSFER } from '../../host/programs/process.js';
 import type { VolumeDisk } from '../../disk/disk-file.js';
 import type { Fill, PoolSpec, RemovedNodes, VolumeRef } from '../contract/specs.js';
+import { rm } from '../../host/lanes/files.js';
 import { checkLayout } from './layout-check.js';
 
 /** Where the files of a tree come from. */

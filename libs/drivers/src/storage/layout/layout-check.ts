@@ -1,8 +1,7 @@
-import type { Dirent } from 'node:fs';
-import { opendir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import type { VolumeRef } from '../contract/specs.js';
+import { type Dirent, opendir } from '../../host/lanes/files.js';
 
 /** Links that Incus makes in the volume of a VM. The host uses only the last part of the first one's target, and never the second. */
 const VM_LINKS: ReadonlySet<string> = new Set(['qemu.nvram', 'config/lxd-agent']);

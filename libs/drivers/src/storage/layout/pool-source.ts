@@ -1,8 +1,8 @@
-import { realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isWithin } from '@incus/base/paths.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import type { PoolSpec } from '../contract/specs.js';
+import { realpath } from '../../host/lanes/files.js';
 
 /** Follows the links in a path whose end need not exist. */
 const resolved = async (path: string): Promise<string> =>

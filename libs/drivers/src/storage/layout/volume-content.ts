@@ -1,10 +1,11 @@
-import { chmod, cp, lstat, mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
 import { DISK_FILE, diskBytesIn, diskBytesOf, holdsDisk, ROUNDING_BYTES, type VolumeDisk } from '../../disk/disk-file.js';
 import type { Fill, VolumeSpec } from '../contract/specs.js';
 import { sizeOf } from '../config/volume-config.js';
+import { chmod, mkdir, readdir } from '../../host/lanes/files.js';
+import { copySmallTree } from '../../host/lanes/copy-tree.js';
 
 /**
  * What instance volumes hold beside metadata and templates: `rootfs` with the files of a container, or the disk of a VM.
@@ -24,10 +25,7 @@ export const makeEmptyContent =
 
 /** Copies what a VM's volume holds beside its disk into an empty directory. */
 export async function copyBesideDisk(from: string, to: string): Promise<void> {
-  // Incus and LXD leave the sockets of swtpm behind, which cannot be copied.
-  const filter = async (path: string): Promise<boolean> => !(await lstat(path)).isSocket();
-  const options = { recursive: true, preserveTimestamps: true, verbatimSymlinks: true, filter };
-  for (const name of await readdir(from)) if (name !== DISK_FILE) await cp(join(from, name), join(to, name), options);
+  for (const name of await readdir(from)) if (name !== DISK_FILE) await copySmallTree(join(from, name), join(to, name));
 }
 
 /** Whether the volume is a disk, or has one. */

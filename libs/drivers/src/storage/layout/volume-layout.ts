@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { chmodSync, chownSync, lstatSync, mkdirSync } from 'node:fs';
-import { chmod, chown, readdir, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { DEVICES } from '../../disk/disk-file.js';
 import type { CopySource, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec, VolumeType } from '../contract/specs.js';
+import { chmodSync, chownSync, lstatSync, mkdirSync } from '../../host/lanes/blocking.js';
+import { chmod, chown, readdir, stat } from '../../host/lanes/files.js';
 
 /** The paths and modes in a pool's directory. They are those of stock Incus. */
 

@@ -1,7 +1,7 @@
 /** With `use_devicesfile=1`, the default of RHEL and Fedora, LVM sees only the devices that its devices file lists. */
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { runOk } from '../programs/programs.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 
 /** Without the file LVM sees every device. Adding one would create it, and hide all others. */
 async function isInUse(): Promise<boolean> {

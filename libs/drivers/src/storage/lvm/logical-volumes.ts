@@ -1,4 +1,3 @@
-import { lstatSync } from 'node:fs';
 import { basename, join, relative, sep } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
@@ -9,6 +8,7 @@ import { run, runOk } from '../programs/programs.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { settingOf } from '../config/volume-config.js';
 import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../layout/volume-layout.js';
+import { lstatSync } from '../../host/lanes/blocking.js';
 
 /** Names of logical volumes as stock Incus makes them, and the commands that deal with them. */
 

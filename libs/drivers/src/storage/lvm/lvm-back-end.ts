@@ -1,5 +1,3 @@
-import { lstatSync, rmSync } from 'node:fs';
-import { rmdir, truncate } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
@@ -27,6 +25,8 @@ import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import { disksOf, inSnapshots, makeFolders, STAGING } from '../layout/volume-layout.js';
+import { lstatSync, rmSync } from '../../host/lanes/blocking.js';
+import { rmdir, truncate } from '../../host/lanes/files.js';
 import { devicesFileAdvice, listDevice, unlistDevice } from './devices-file.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {

@@ -1,4 +1,3 @@
-import { existsSync, realpathSync } from 'node:fs';
 import { allocationBytesOf, bytesOf, THIN_CHUNK_BYTES_MIN } from '../../host/disks/block-device.js';
 import { runOk } from '../programs/programs.js';
 import { isLinked, linkDevice, unlinkDevices } from '../block/device-links.js';
@@ -7,6 +6,7 @@ import { SparseWriter } from '../../disk/sparse-writer.js';
 import { diskAt, type DiskTrees } from '../block/disk-trees.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { inSnapshots, storedAt } from '../layout/volume-layout.js';
+import { existsSync, realpathSync } from '../../host/lanes/blocking.js';
 import { deviceOf, figures, groupOf, isActive, isThin, lvm, STRIPE_KEYS, thinPoolOf, thinSpace } from './logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from './lvm-trees.js';
 

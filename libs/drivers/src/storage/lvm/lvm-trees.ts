@@ -1,4 +1,3 @@
-import { existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
@@ -29,6 +28,7 @@ import { removeTree } from '../trees/tree-removal.js';
 import type { FileTrees, ForeignObject } from '../trees/trees.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import { inSnapshots, type PlacedPool, sourcePath, STAGING, stagingPath, storedAt } from '../layout/volume-layout.js';
+import { existsSync, readdirSync, renameSync, rmdirSync } from '../../host/lanes/blocking.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   deviceOf,

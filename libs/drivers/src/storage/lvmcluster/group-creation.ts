@@ -1,4 +1,3 @@
-import { realpathSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { invalid, messageOf } from '@incus/base/fault.js';
@@ -8,6 +7,7 @@ import { devicesFileAdvice, listDevice } from '../lvm/devices-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { groupOf, hasOtherOwner, listVolumesOf, lvm, ownerOf, sizeOption, USED } from '../lvm/logical-volumes.js';
 import { run, runOk } from '../programs/programs.js';
+import { realpathSync } from '../../host/lanes/blocking.js';
 import { type Group, listGroups, LOCKING_ADVICE, notShared, requireSharedGroup, startLocking } from './shared-group.js';
 
 /** The member that creates a pool waits two minutes for the others. */

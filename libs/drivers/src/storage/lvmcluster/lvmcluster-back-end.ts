@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { invalid, notImplemented } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
@@ -14,6 +13,7 @@ import { commandLine } from '../trees/foreign-objects.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { ForeignObject } from '../trees/trees.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 import { readGroup } from './group-content.js';
 import { claimGroup, freeGroup, joinGroup } from './group-creation.js';
 import { findGroup, requireSharedGroup, startLocking } from './shared-group.js';

@@ -1,10 +1,10 @@
-import { existsSync } from 'node:fs';
 import { conflict } from '@incus/base/fault.js';
 import type { VolumeSpec } from '../contract/specs.js';
 import { storedAt, volumePath } from '../layout/volume-layout.js';
 import { dependentsOf } from '../lvm/foreign-snapshots.js';
 import { deviceOf, groupOf, isActive, listVolumesOf, volumeNameOf } from '../lvm/logical-volumes.js';
 import { LvmDisks } from '../lvm/lvm-disks.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 import { volumeAt } from './group-content.js';
 import { isForMany, lock, sharedCreationOptions } from './volume-locks.js';
 

@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { readdir, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { mountPointsBelow } from '../../host/disks/mount.js';
@@ -9,6 +7,8 @@ import { STAGING } from '../layout/volume-layout.js';
 import { deviceOf, groupOf, lvm, ownerOf, volumeNameOf } from '../lvm/logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from '../lvm/lvm-trees.js';
 import { run, runOk } from '../programs/programs.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { readdir, rm, writeFile } from '../../host/lanes/files.js';
 import { lock, sharedCreationOptions, unlock } from './volume-locks.js';
 
 /** A file that proves that a directory holds a borrowed copy. */

@@ -1,8 +1,8 @@
-import { existsSync, realpathSync } from 'node:fs';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { devicesFileAdvice } from '../lvm/devices-file.js';
 import { runWithin } from '../programs/programs.js';
+import { existsSync, realpathSync } from '../../host/lanes/blocking.js';
 
 /** A volume group as this host sees it. */
 export interface Group {

@@ -1,6 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { existsSync, readdirSync } from 'node:fs';
-import { rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
@@ -26,6 +24,8 @@ import type { OwnVolume } from '../lvm/own-volumes.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
+import { existsSync, readdirSync } from '../../host/lanes/blocking.js';
+import { rename, rmdir } from '../../host/lanes/files.js';
 import { RetainedDisks } from './retained-disks.js';
 import { holderTag, holderTagsOf, readGroup, readVolume, volumeAt, type VolumeParts } from './group-content.js';
 import { SharedDisks } from './shared-disks.js';

@@ -1,4 +1,3 @@
-import { createReadStream } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { conflict, notImplemented } from '@incus/base/fault.js';
@@ -8,6 +7,7 @@ import { disksOf, volumePath } from '../layout/volume-layout.js';
 import { changeVolumes, groupOf, listVolumesOf, lvm, volumeNameOf } from '../lvm/logical-volumes.js';
 import type { OwnVolume } from '../lvm/own-volumes.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
+import { createReadStream } from '../../host/lanes/streams.js';
 import { holderTag, holderTagsOf, readVolume, type VolumeParts } from './group-content.js';
 import { repairsOf } from './interrupted-restore.js';
 import { isParcel } from './shared-files.js';

@@ -1,4 +1,3 @@
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
@@ -6,6 +5,7 @@ import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { HOLDS } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
+import { readdir, rm } from '../../host/lanes/files.js';
 import type { ImageLocks } from './image-locks.js';
 import type { OsdPool } from './osd-pool.js';
 import { volumesOfImage } from './rbd-names.js';

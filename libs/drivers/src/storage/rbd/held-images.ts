@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { atOnce } from '@incus/base/at-once.js';
@@ -8,6 +7,7 @@ import { readRecord, writeRecord } from '../../host/files/record-file.js';
 import type { FormerHolder, PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
 import { type OnProblem, reporting, runWithin } from '../programs/programs.js';
+import { readdir, rm } from '../../host/lanes/files.js';
 import { DoubtfulRenames, type SnapshotName } from './doubtful-renames.js';
 import { type Holder, ImageLocks } from './image-locks.js';
 import { isMapped, mapImage, type Mapping, unmap } from './kernel-devices.js';

@@ -1,8 +1,7 @@
-import { constants } from 'node:fs';
-import { open } from 'node:fs/promises';
 import { conflict, Fault, faultFrom } from '@incus/base/fault.js';
 import { allPieces } from '../../disk/disk-content.js';
 import { bytesOf } from '../../host/disks/block-device.js';
+import { constants, open } from '../../host/lanes/files.js';
 import type { HeldImages } from './held-images.js';
 import type { Extent, OsdPool } from './osd-pool.js';
 

@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { succeeded } from '../ceph/ceph-client.js';
+import { readFile } from '../../host/lanes/files.js';
 import type { OsdPool } from './osd-pool.js';
 
 /** An image or snapshot that the kernel has mapped. */

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
@@ -18,6 +17,7 @@ import type { ImageVariant } from '../trees/image-cache.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { ForeignObject } from '../trees/trees.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 import { checkFormat, FORMAT_KEYS, tryFormat } from './image-format.js';
 import { LOCK_OBJECTS } from './image-locks.js';
 import { OsdPool } from './osd-pool.js';

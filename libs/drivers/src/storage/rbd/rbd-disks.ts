@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
@@ -8,6 +7,7 @@ import type { DiskTrees } from '../block/disk-trees.js';
 import { makePlace } from '../block/mounted-places.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import { stagingPath } from '../layout/volume-layout.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 import { merged } from './image-content.js';
 import type { Extent } from './osd-pool.js';
 import { RbdImages } from './rbd-images.js';

@@ -1,4 +1,3 @@
-import { chmod, chown, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
@@ -28,6 +27,7 @@ import { runOk } from '../programs/programs.js';
 import type { TreeLimits } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import type { FileTrees } from '../trees/trees.js';
+import { chmod, chown, rm } from '../../host/lanes/files.js';
 import { RbdImages, type RbdParts } from './rbd-images.js';
 
 const STEP_BYTES = 8192;

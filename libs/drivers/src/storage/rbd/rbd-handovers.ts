@@ -1,8 +1,8 @@
-import { existsSync, readdirSync } from 'node:fs';
 import type { Handover, Receipt } from '../contract/handover.js';
 import type { VolumeRef } from '../contract/specs.js';
 import { snapshotsPath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
+import { existsSync, readdirSync } from '../../host/lanes/blocking.js';
 import type { HeldImages } from './held-images.js';
 import { SNAPSHOT } from './rbd-names.js';
 import type { KnownSnapshots, RbdVolumes } from './rbd-volumes.js';

@@ -1,5 +1,3 @@
-import { existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
-import { readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
@@ -9,6 +7,8 @@ import { FORMER, type PlacedPool, sourcePath, stagingPath, storedAt } from '../l
 import { commandLine } from '../trees/foreign-objects.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { ForeignObject, ForeignSearch } from '../trees/trees.js';
+import { existsSync, readdirSync, renameSync, rmdirSync } from '../../host/lanes/blocking.js';
+import { readdir, rename, rm } from '../../host/lanes/files.js';
 import type { HeldImages } from './held-images.js';
 import type { ImageContent } from './image-content.js';
 import type { OsdPool } from './osd-pool.js';

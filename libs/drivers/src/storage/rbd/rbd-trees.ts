@@ -1,4 +1,3 @@
-import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { atOnce } from '@incus/base/at-once.js';
 import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
@@ -12,6 +11,7 @@ import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { disksOf, FOLDERS, makeFolders, snapshotPath, STAGING, volumePath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
+import { existsSync, readdirSync, rmdirSync } from '../../host/lanes/blocking.js';
 import { HeldImages, LANES } from './held-images.js';
 import { ImageContent } from './image-content.js';
 import { OsdPool } from './osd-pool.js';

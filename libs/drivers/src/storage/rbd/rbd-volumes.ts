@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
@@ -7,6 +5,8 @@ import { makePlace } from '../block/mounted-places.js';
 import type { FormerHolder, PoolSpec, VolumeRef } from '../contract/specs.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { removeTree } from '../trees/tree-removal.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { rmdir } from '../../host/lanes/files.js';
 import type { Holder } from './image-locks.js';
 import type { RbdImages, RbdParts } from './rbd-images.js';
 import { isZombieSnapshot, MARKS, SNAPSHOT } from './rbd-names.js';

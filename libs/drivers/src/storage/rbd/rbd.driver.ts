@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import type { Probes } from '../../host/checks/host-check.js';
 import { hasModule } from '../../host/checks/module-check.js';
 import { cephVersion } from '../ceph/ceph-version.js';
@@ -10,6 +9,7 @@ import { rbdBus } from './kernel-devices.js';
 import { RbdBackEnd } from './rbd-back-end.js';
 import { RBD_POOL_KEYS, RBD_VOLUME_KEYS } from './rbd-keys.js';
 import { RBD_GUIDE } from '../ceph/ceph-guides.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 
 const TOOLS = ['ceph', 'rbd', 'rados'];
 

@@ -1,9 +1,8 @@
-import { constants } from 'node:fs';
-import { open } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { allPieces, fillDisk, fullPieces, inOrder, type Piece } from '../../disk/disk-content.js';
 import { bytesOfDisk, requireDisk, type VolumeDisk } from '../../disk/disk-file.js';
+import { constants, open } from '../../host/lanes/files.js';
 import type { Channel } from './channel.js';
 import { type TransferType, WITH_HOLES } from './volume-transfer.js';
 

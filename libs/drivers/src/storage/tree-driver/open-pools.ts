@@ -1,4 +1,3 @@
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { PoolSpec, VolumeRef } from '../contract/specs.js';
 import { FOLDERS, FORMER, makeFolder, STAGING, stagingPath } from '../layout/volume-layout.js';
@@ -6,6 +5,7 @@ import { type OnProblem, reporting } from '../programs/programs.js';
 import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import { ImageCache } from '../trees/image-cache.js';
 import type { Trees } from '../trees/trees.js';
+import { readdir } from '../../host/lanes/files.js';
 import { exists } from './tree-paths.js';
 
 export interface OpenPool extends MountedTrees {

@@ -1,4 +1,3 @@
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { conflict, faultFrom } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -9,6 +8,7 @@ import { isReplicaName } from '../layout/replica-names.js';
 import { CONTENT_FOLDERS, isDirectory, listVolumes, makeFolder, makeFolders, OWN_FOLDERS, volumePath } from '../layout/volume-layout.js';
 import { checkPoolRemoval, requireNoVolumes } from '../trees/foreign-objects.js';
 import type { Trees } from '../trees/trees.js';
+import { readdir } from '../../host/lanes/files.js';
 import type { TreeParts } from './tree-parts.js';
 
 export class TreePools implements Pools {

@@ -1,4 +1,3 @@
-import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { VolumeDisk } from '../../disk/disk-file.js';
 import type { FilesOrder, NewReplica, Replicas } from '../contract/replicas.js';
@@ -22,6 +21,7 @@ import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeReplicas, TreeParts } from './tree-parts.js';
 import { syncDirectory, syncFileSystem } from '../trees/durable.js';
+import { mkdir } from '../../host/lanes/files.js';
 import { removeIfEmpty } from './tree-paths.js';
 
 /** No compression: members are close to each other, and a frozen guest waits for the last pass. */

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { Fault, notFound } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
@@ -7,6 +6,7 @@ import { makeEmptyContent } from '../layout/volume-content.js';
 import { closeVolumeAsync, disksOf, formerPath, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
 import { limitInAdvance } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 import type { OpenPools } from './open-pools.js';
 import { exists } from './tree-paths.js';
 import type { TreeStaging } from './tree-staging.js';

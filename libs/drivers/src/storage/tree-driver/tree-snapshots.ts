@@ -1,4 +1,3 @@
-import { chmod, mkdir, readdir } from 'node:fs/promises';
 import { invariant } from '@incus/base/invariant.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { diskIn } from '../../disk/disk-file.js';
@@ -7,6 +6,7 @@ import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from '../cont
 import { alreadyThere, snapshotPath, snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
 import { cloneBriefly } from '../trees/trees.js';
+import { chmod, mkdir, readdir } from '../../host/lanes/files.js';
 import type { TreeParts } from './tree-parts.js';
 import { exists, removeIfEmpty } from './tree-paths.js';
 

@@ -1,4 +1,3 @@
-import { mkdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -35,6 +34,7 @@ import type { NativeStreams, TreeParts } from './tree-parts.js';
 import { removeIfEmpty } from './tree-paths.js';
 import { listDoubtedFiles } from '../transport/doubted-files.js';
 import { syncFileSystem } from '../trees/durable.js';
+import { mkdir, rmdir } from '../../host/lanes/files.js';
 
 /** Transfers volumes in the back end's stream format if both sides agreed on it. Otherwise files go by rsync, and disks as bytes. */
 export class TreeTransfers implements Transfers {

@@ -1,4 +1,3 @@
-import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { conflict } from '@incus/base/fault.js';
@@ -39,6 +38,7 @@ import {
 import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
 import { patience, writeBack } from '../trees/write-back.js';
+import { readdir, rmdir } from '../../host/lanes/files.js';
 import type { OpenPool } from './open-pools.js';
 import type { TreeParts } from './tree-parts.js';
 import { exists, moveIfNeeded, removeIfEmpty } from './tree-paths.js';

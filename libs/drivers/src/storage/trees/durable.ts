@@ -1,7 +1,7 @@
 /** Makes changes of a local file system survive a power cut, before the database relies on them. */
-import { open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { runOk } from '../../host/programs/process.js';
+import { open, rename } from '../../host/lanes/files.js';
 
 /** It also waits for what other volumes of the file system have written. */
 const SYNC_TIME_MS_MAX = 3_600_000;

@@ -1,4 +1,3 @@
-import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
 import { readMounts } from '../../host/disks/mount.js';
@@ -18,6 +17,7 @@ import {
   STEPS,
   volumePath,
 } from '../layout/volume-layout.js';
+import { readdir } from '../../host/lanes/files.js';
 
 /**
  * Protects the objects of the operator and of other programs in a pool: snapshots, holds, subvolumes, mounts, files.

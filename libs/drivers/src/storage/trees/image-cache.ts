@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { chmod, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { run } from '../../host/programs/process.js';
@@ -11,6 +10,7 @@ import type { VolumeSpec } from '../contract/specs.js';
 import { isImageEntry } from './foreign-objects.js';
 import { reporting } from '../programs/programs.js';
 import { SharedLock } from '../../host/shared-lock.js';
+import { chmod, readdir } from '../../host/lanes/files.js';
 import type { Trees } from './trees.js';
 
 const SYNC_TIME_MS_MAX = 3600 * 1000;

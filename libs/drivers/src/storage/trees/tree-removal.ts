@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { lstatSync, renameSync } from 'node:fs';
-import { lstat, mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { run, TRANSFER } from '../../host/programs/process.js';
 import { removeSmallFolder } from '../../host/files/small-folder.js';
+import { lstatSync, renameSync } from '../../host/lanes/blocking.js';
+import { lstat, mkdir, readdir, rename, rmdir } from '../../host/lanes/files.js';
 import { requireNoMounts } from './foreign-objects.js';
 
 /**

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -12,6 +11,7 @@ import { limitTo } from '../trees/back-end.js';
 import type { TreeRestores } from '../tree-driver/tree-restores.js';
 import { isDisk } from '../layout/volume-content.js';
 import { closeVolume, freeVolumePath, snapshotPath, stagingPath } from '../layout/volume-layout.js';
+import { existsSync } from '../../host/lanes/blocking.js';
 import { datasetPart, firstOf, labelPart, listBelow, snapshotName, zfs } from './datasets.js';
 import { dropKeyLocations } from './encryption.js';
 import { type Part, partsOf, type StreamId } from './send-streams.js';

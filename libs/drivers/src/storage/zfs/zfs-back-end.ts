@@ -1,5 +1,3 @@
-import { existsSync, lstatSync, rmSync } from 'node:fs';
-import { rmdir, truncate } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
@@ -33,6 +31,8 @@ import type { Copier } from '../trees/tree-copy.js';
 import { requireUnchanged, settingOf } from '../config/volume-config.js';
 import { isDisk } from '../layout/volume-content.js';
 import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING, storedAt, volumePath } from '../layout/volume-layout.js';
+import { existsSync, lstatSync, rmSync } from '../../host/lanes/blocking.js';
+import { rmdir, truncate } from '../../host/lanes/files.js';
 import {
   contentTypesOf,
   COPY_SNAPSHOT,

@@ -1,4 +1,3 @@
-import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { copyDisk } from '../../disk/disk-content.js';
 import { DEVICE_LINK } from '../../disk/disk-file.js';
@@ -7,6 +6,7 @@ import { diskAt, type DiskTrees } from '../block/disk-trees.js';
 import type { VolumeSpec } from '../contract/specs.js';
 import { makePlace } from '../block/mounted-places.js';
 import { inSnapshots } from '../layout/volume-layout.js';
+import { existsSync, readdirSync } from '../../host/lanes/blocking.js';
 import { property, zfs } from './datasets.js';
 import { ZfsTrees } from './zfs-trees.js';
 import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, reserveZvol, resizeZvol, roundedSize, showZvol } from './zvols.js';

@@ -1,5 +1,3 @@
-import { createReadStream, createWriteStream, existsSync, lstatSync } from 'node:fs';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
@@ -13,6 +11,9 @@ import { ZFS_FEATURES } from '../transport/migration-messages.js';
 import { pipeStream, receiveStream, sendStream } from '../transport/stream-programs.js';
 import type { ReceiveOrder, SendOrder, TransferType } from '../transport/volume-transfer.js';
 import type { NativeStreams, TreeParts } from '../tree-driver/tree-parts.js';
+import { createReadStream, createWriteStream } from '../../host/lanes/streams.js';
+import { existsSync, lstatSync } from '../../host/lanes/blocking.js';
+import { mkdir, readFile, rename, rm, writeFile } from '../../host/lanes/files.js';
 import { type ReceivePlan, receiveStreams } from './receive-streams.js';
 import { headerOf, partsOf, type StreamId, withStreams } from './send-streams.js';
 import { difference, parseHeader, refreshAnswer } from './stream-header.js';

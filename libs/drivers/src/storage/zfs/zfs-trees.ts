@@ -1,5 +1,3 @@
-import { chmodSync, existsSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
@@ -15,6 +13,8 @@ import { removeTree } from '../trees/tree-removal.js';
 import type { FileTrees, ForeignObject, ForeignSearch } from '../trees/trees.js';
 import { settingOf } from '../config/volume-config.js';
 import { FOLDERS, FORMER, inSnapshots, type PlacedPool, sourcePath, storedAt } from '../layout/volume-layout.js';
+import { chmodSync, existsSync, readdirSync, renameSync, rmdirSync } from '../../host/lanes/blocking.js';
+import { readdir } from '../../host/lanes/files.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,

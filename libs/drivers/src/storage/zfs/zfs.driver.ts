@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { ifPresent } from '../../host/files/if-present.js';
 import type { DriverOptions, StorageDriverDefinition } from '../driver.js';
 import { probeDriver } from '../programs/driver-probe.js';
@@ -9,6 +8,7 @@ import { ZfsBackEnd } from './zfs-back-end.js';
 import { ZFS_POOL_KEYS, ZFS_VOLUME_KEYS } from './zfs-keys.js';
 import { ZfsStreams } from './zfs-streams.js';
 import { IN_LOOP_FILE, ON_DISK, onExisting } from '../config/pool-sources.js';
+import { readFile } from '../../host/lanes/files.js';
 
 const MODULE_ADVICE = 'Install the package "zfs-dkms" and the headers of the running kernel';
 

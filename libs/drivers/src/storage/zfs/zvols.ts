@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isTrue } from '@incus/api/values/go-text.js';
@@ -10,6 +8,8 @@ import { ifPresent } from '../../host/files/if-present.js';
 import { run } from '../../host/programs/process.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { settingOf } from '../config/volume-config.js';
+import { existsSync } from '../../host/lanes/blocking.js';
+import { realpath } from '../../host/lanes/files.js';
 import { lines, property, zfs } from './datasets.js';
 import { loadKey } from './encryption.js';
 

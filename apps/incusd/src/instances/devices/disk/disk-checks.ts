@@ -1,4 +1,3 @@
-import { existsSync, lstatSync } from 'node:fs';
 import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
 import { requireUsableDiskSizes } from '@incus/api/instances/usable-sizes.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
@@ -11,6 +10,7 @@ import { getProject } from '@incus/db/repositories/projects/projects.repository.
 import type { View } from '@incus/db/store/store.js';
 import { refuseWrappedFile } from '@incus/drivers/instance/qemu/devices/wrapped-disks.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
+import { existsSync, lstatSync } from '@incus/drivers/host/lanes/blocking.js';
 import type { AdmissionRequest, InstanceActivity, ValidationRequest } from '../device-type.js';
 import { validateDevice } from '../validation-errors.js';
 import { attachedDisks, isDiskRequired } from './disk-selectors.js';

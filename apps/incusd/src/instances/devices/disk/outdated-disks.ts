@@ -1,10 +1,10 @@
-import { existsSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { DiskVolumes, isVolumeDisk } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
 import { unreached } from '@incus/db/repositories/admission/volume-claims.js';
 import type { View } from '@incus/db/store/store.js';
+import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import type { OutdatedDevice } from '../device-type.js';
 import { attachedDisks, isDiskRequired } from './disk-selectors.js';
 

@@ -1,5 +1,3 @@
-import { constants } from 'node:fs';
-import { open, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { type DeviceEntry, rootDisk } from '../../core/device-selectors.js';
@@ -17,6 +15,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { mergeRawIdmap } from '../../id-maps/id-map-merge.js';
 import { isCephfsDisk } from '@incus/api/devices/devices.js';
+import { constants, open, stat, statfs } from '@incus/drivers/host/lanes/files.js';
 
 type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'isVolume' | 'kind' | 'readonly'>;
 

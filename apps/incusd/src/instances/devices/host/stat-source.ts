@@ -1,8 +1,7 @@
-import type { Stats } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { Fault, publicMessageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { stat, type Stats } from '@incus/drivers/host/lanes/files.js';
 
 /**
  * Looks at the path of the host that a device names.

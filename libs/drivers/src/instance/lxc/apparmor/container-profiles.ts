@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { faultFrom } from '@incus/base/fault.js';
 import { ignoreOutOfSpace } from '../../../host/files/no-space.js';
@@ -15,6 +14,7 @@ import {
 import type { ContainerSpec } from '../../spec/instance-spec.js';
 import type { LxcHost } from '../lxc-config.js';
 import type { LxcPaths } from '../lxc-start.js';
+import { mkdir, rm } from '../../../host/lanes/files.js';
 import { containerRules, NAME_PREFIX, rawLxcValues } from './container-rules.js';
 import { hiddenMountCalls } from './mount-api.js';
 

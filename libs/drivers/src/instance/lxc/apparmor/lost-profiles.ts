@@ -1,9 +1,9 @@
-import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifPresent } from '../../../host/files/if-present.js';
 import { isRunning } from '../../../host/kernel/detached.js';
 import { readRunRecord } from '../../run-record.js';
 import { parseRawLxc } from '../lxc-config.js';
+import { readdir, readFile } from '../../../host/lanes/files.js';
 
 /**
  * The keys of running containers whose profile was unloaded, for example by `aa-remove-unknown`. The kernel cannot confine their processes

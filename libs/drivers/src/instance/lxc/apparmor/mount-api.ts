@@ -2,10 +2,10 @@
  * AppArmor learns neither the type nor the source of a mount that is made with the kernel's new mount API, so a profile cannot allow a tmpfs
  * and deny a procfs. Where mounts are restricted, seccomp hides that API. Programs then fall back to mount(2), which AppArmor can check.
  */
-import { readdir } from 'node:fs/promises';
 import { ifPresent } from '../../../host/files/if-present.js';
 import type { ContainerSpec } from '../../spec/instance-spec.js';
 import { mountTargetAsync } from '../mount-target.js';
+import { readdir } from '../../../host/lanes/files.js';
 import { isRestricted } from './container-rules.js';
 
 const NEW_MOUNT_API = ['fsopen', 'fspick', 'open_tree'];

@@ -1,4 +1,3 @@
-import { lstat, mkdir, rm, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import { isWindows } from '@incus/api/instances/vm-hardware.js';
@@ -10,6 +9,7 @@ import { installAgent, isImportedGuest } from '../../../image/foreign/imported-g
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { originOf } from '../hardware/guest-hardware.js';
 import { shareTag } from '../options/qemu-names.js';
+import { lstat, mkdir, rm, stat, symlink } from '../../../host/lanes/files.js';
 import type { AgentIdentity } from './agent-identity.js';
 import { INSTALL_SCRIPT, SERVICE, SETUP_SCRIPT, UDEV_RULE } from './guest-files.js';
 import { WINDOWS_INSTALL_SCRIPT, WINDOWS_SETUP_SCRIPT } from './windows-files.js';

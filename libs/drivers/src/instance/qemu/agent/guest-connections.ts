@@ -1,9 +1,9 @@
-import { chmod, mkdir, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type Server, type TLSSocket } from 'node:tls';
 import { Fault } from '@incus/base/fault.js';
+import { chmod, mkdir, rm } from '../../../host/lanes/files.js';
 import type { AgentIdentity } from './agent-identity.js';
 
 /** The line with an instance's key comes from our own vsock process, at once. */

@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { access, constants, mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/files/if-present.js';
@@ -8,6 +7,7 @@ import { type ProcessIdentity, signalProcess } from '../../../host/kernel/detach
 import { run } from '../../../host/programs/process.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { AGENT_DEVICE, type AgentDevices } from '../guest-agents.js';
+import { access, constants, mkdir, readFile } from '../../../host/lanes/files.js';
 
 export interface VsockPaths {
   readonly runDir: string;

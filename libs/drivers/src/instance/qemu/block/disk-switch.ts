@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto';
-import { constants } from 'node:fs';
-import { readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -20,6 +18,7 @@ import { bytesOfDisk } from '../../../disk/disk-file.js';
 import { ifPresent } from '../../../host/files/if-present.js';
 import { flushFile } from '../../../disk/flush-file.js';
 import { type ReadyDisk, readyDisk } from '../devices/ready-disk.js';
+import { constants, readdir, readlink, realpath, stat } from '../../../host/lanes/files.js';
 
 /** Moves the disks of a running VM to a different pool on the same member. QEMU writes to both copies until the daemon chooses one. */
 

@@ -1,10 +1,10 @@
-import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifInstalled } from '../../../host/files/if-present.js';
 import { run } from '../../../host/programs/process.js';
 import { isImportedGuest } from '../../../image/foreign/imported-guest.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
+import { mkdir, rm, writeFile } from '../../../host/lanes/files.js';
 
 /** Programs that write ISO images and take the same options. */
 export const DISC_PROGRAMS = [['genisoimage'], ['mkisofs'], ['xorriso', '-as', 'mkisofs']] as const;

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { chown, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ResourcesGpuCard } from '@incus/api/host/resources.js';
 import { isFalse } from '@incus/api/values/go-text.js';
@@ -15,6 +14,7 @@ import { SharedLock } from '../../../host/shared-lock.js';
 import { requireUnusedByHost } from '../../../network/links/host-use.js';
 import type { PciSpec } from '../../spec/host-device.js';
 import { FUNCTION_CARDS, type FunctionSettings } from '../../nics/virtual-functions.js';
+import { chown, readdir, rm } from '../../../host/lanes/files.js';
 
 /** A function of a PCI device, or a part of a card, that QEMU can open. */
 export interface PassedFunction {

@@ -1,9 +1,8 @@
-import { constants } from 'node:fs';
-import { open, stat } from 'node:fs/promises';
 import { Fault } from '@incus/base/fault.js';
 import { flushFile } from '../../../disk/flush-file.js';
 import type { DiskSpec } from '../../spec/disk.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
+import { constants, open, stat } from '../../../host/lanes/files.js';
 
 /** A disk with what the driver found out about its source. */
 export interface ReadyDisk {

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { isWindows, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
@@ -9,6 +8,7 @@ import type { VmSpec } from '../../spec/instance-spec.js';
 import { mountCommand } from '../../../storage/cephfs/kernel-mount.js';
 import type { ShareSpec } from '../../spec/mount.js';
 import type { HelperProcesses } from '../host/helper-processes.js';
+import { existsSync } from '../../../host/lanes/blocking.js';
 
 /** The paths of virtiofsd in the distributions. */
 const PLACES = ['/usr/libexec/virtiofsd', '/usr/lib/qemu/virtiofsd', '/usr/lib/virtiofsd', '/usr/bin/virtiofsd'];

@@ -1,4 +1,3 @@
-import { closeSync, openSync, readFileSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { ipBatch } from '../../../host/network/ip.js';
@@ -8,6 +7,7 @@ import { hostMtuOf } from '../../spec/device-changes.js';
 import type { VmNicSpec } from '../../spec/nic.js';
 import { placingLines, runHostCommands } from '../../nics/host-interface.js';
 import { ignoreRouters } from '../../../host/network/forwarding.js';
+import { closeSync, openSync, readFileSync } from '../../../host/lanes/blocking.js';
 
 /** The host sides of a VM's NICs: tap devices, or macvtap devices for `nictype=macvlan`. They outlive QEMU, and are removed by name. */
 export async function makeTap(nic: VmNicSpec, name: string, queues: number): Promise<void> {

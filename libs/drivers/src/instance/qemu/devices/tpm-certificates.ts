@@ -1,6 +1,5 @@
 /** The endorsement key (EK) certificates and the platform certificate of a new TPM, signed by the operator's CA. */
 import { createPrivateKey, randomInt, X509Certificate } from 'node:crypto';
-import { cp, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
@@ -8,6 +7,8 @@ import { flushFile } from '../../../disk/flush-file.js';
 import { findProgram } from '../../../host/programs/find-program.js';
 import { run } from '../../../host/programs/process.js';
 import type { TpmAuthority } from '../../spec/instance-spec.js';
+import { copySmallTree } from '../../../host/lanes/copy-tree.js';
+import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from '../../../host/lanes/files.js';
 
 const CERTIFICATE = 'instances.tpm.platform_cert';
 const KEY = 'instances.tpm.platform_key';
@@ -47,7 +48,7 @@ export async function provisionTpm(folder: string, authority: TpmAuthority, runF
     const { exitCode, stdout, stderr } = await run(['swtpm_setup', ...options, '--config', await writeSettings(settings, authority)]);
     if (exitCode !== 0) throw new Fault('internal', `Failed to create the certificates of the TPM: ${(stderr || stdout).trim()}`);
     await rm(next, { recursive: true, force: true });
-    await cp(state, next, { recursive: true });
+    await copySmallTree(state, next);
     for (const name of await readdir(next)) await flushFile(join(next, name));
     await rename(next, folder);
   } finally {

@@ -1,4 +1,3 @@
-import { lstat, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
@@ -12,6 +11,7 @@ import type { HelperProcesses } from '../host/helper-processes.js';
 import { deviceId, shortId } from '../options/qemu-names.js';
 import { chardev, device as deviceWords, listed, type Words } from '../options/qemu-options.js';
 import { giveToQemu } from '../host/qemu-user.js';
+import { lstat, mkdir, readdir, rename, rm } from '../../../host/lanes/files.js';
 import { provisionTpm } from './tpm-certificates.js';
 
 /** A TPM whose swtpm runs. */

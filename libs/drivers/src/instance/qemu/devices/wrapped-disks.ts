@@ -1,8 +1,8 @@
-import { statSync } from 'node:fs';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { detectDiskFormatSync } from '../../../image/disks/disk-format.js';
 import type { DiskSpec } from '../../spec/disk.js';
+import { statSync } from '../../../host/lanes/blocking.js';
 
 /**
  * Refuses a file of the host in qcow2 or a similar format: the guest would see its bytes, and destroy it with the first write.

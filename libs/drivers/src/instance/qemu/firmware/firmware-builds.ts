@@ -1,8 +1,8 @@
 /** The firmware that this host has. Synchronous, because a start looks at dozens of paths that the kernel has cached. */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { z } from 'zod';
 import { invalid } from '@incus/base/fault.js';
+import { existsSync, readdirSync, readFileSync, statSync } from '../../../host/lanes/blocking.js';
 
 /** UEFI code, and the template of its variable store. */
 export interface FirmwareBuild {

@@ -1,6 +1,6 @@
-import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { instanceCredentials } from '@incus/api/instances/systemd-credentials.js';
+import { mkdir, rm, writeFile } from '../../../host/lanes/files.js';
 
 const OEM = 'smbios11.';
 

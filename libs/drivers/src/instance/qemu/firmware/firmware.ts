@@ -1,5 +1,3 @@
-import { constants } from 'node:fs';
-import { copyFile, lstat, open, readFile, readlink, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { VENDOR_GUIDS } from '@incus/api/instances/uefi-guids.js';
@@ -21,6 +19,7 @@ import {
 } from './firmware-builds.js';
 import { readVariables, withVariables } from './nvram/variable-store.js';
 import { bringsFirmware, rawArguments } from '../options/raw-options.js';
+import { constants, copyFile, lstat, open, readFile, readlink, rename, rm, symlink, writeFile } from '../../../host/lanes/files.js';
 
 /** What a VM runs before its disk. `nvram` keeps the settings of UEFI. */
 export type Firmware =

@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { cpuCount, parseCpuLimit } from '@incus/api/instances/instance-limits.js';
@@ -12,6 +11,7 @@ import { type GuestNode, guestNodesFor, presentNodes } from './numa-nodes.js';
 import { hasRawMemory, memoryOf } from './vm-memory.js';
 import type { QemuHost } from '../host/qemu-host.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
+import { readFile } from '../../../host/lanes/files.js';
 import { presentHardware } from './guest-hardware.js';
 
 /** A CPU as `device_add` takes it. */

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../../host/kernel/detached.js';
 import { readRecord, writeRecord } from '../../../host/files/record-file.js';
+import { existsSync } from '../../../host/lanes/blocking.js';
+import { readFile, rm } from '../../../host/lanes/files.js';
 import { VmConfinement } from './vm-confinement.js';
 
 const READY_WAIT_MS = 10_000;

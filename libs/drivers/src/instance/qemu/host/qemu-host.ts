@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { access, constants, readFile } from 'node:fs/promises';
 import { totalmem, uptime } from 'node:os';
 import { join } from 'node:path';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
@@ -9,6 +7,8 @@ import { type NumaNodes, readNumaNodes } from '../../../host/resources/numa-node
 import { installAdvice, packageName } from '../../../host/programs/packages.js';
 import { run } from '../../../host/programs/process.js';
 import { firmwareBuilds, firmwarePackage } from '../firmware/firmware-builds.js';
+import { existsSync } from '../../../host/lanes/blocking.js';
+import { access, constants, readFile } from '../../../host/lanes/files.js';
 
 /** What this host offers to VMs. */
 export interface QemuHost {

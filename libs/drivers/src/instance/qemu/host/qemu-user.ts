@@ -1,6 +1,6 @@
-import { lchown, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NOBODY } from '../../../host/programs/process.js';
+import { lchown, readdir } from '../../../host/lanes/files.js';
 
 /** The user and group of QEMU once it has opened its files. */
 export const QEMU_USER = `${NOBODY}:${NOBODY}`;

@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { open, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import {
   type ApparmorLack,
@@ -17,6 +16,7 @@ import type { VmSpec } from '../../spec/instance-spec.js';
 import type { ShareSpec } from '../../spec/mount.js';
 import { fileRule, pathsInRawKeys, qemuRules, tpmRules, treeRule } from './apparmor-rules.js';
 import type { Firmware } from '../firmware/firmware.js';
+import { open, realpath, stat } from '../../../host/lanes/files.js';
 
 type Argv = readonly [string, ...string[]];
 

@@ -1,4 +1,3 @@
-import { closeSync, constants, openSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
@@ -27,6 +26,8 @@ import { type BlockNode, blockNodes } from '../monitor/block-nodes.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { expectingRelease } from '../devices/lost-disks.js';
 import { refuseWrappedDisks } from '../devices/wrapped-disks.js';
+import { closeSync, openSync } from '../../../host/lanes/blocking.js';
+import { constants } from '../../../host/lanes/files.js';
 
 /** Time for a guest to let go of a device, in milliseconds. Linux takes up to six seconds; one without a system never does. */
 const UNPLUG_WAIT_MS = 60_000;

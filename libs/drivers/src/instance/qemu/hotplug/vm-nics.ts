@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Undo } from '@incus/base/undo.js';
 import { readRecord, writeRecord } from '../../../host/files/record-file.js';
@@ -14,6 +13,7 @@ import type { ReadyNic } from '../devices/qemu-nics.js';
 import { linkAttribute } from '../../../network/links/link-files.js';
 import { makeTap, MULTI_QUEUE, openTap, removeTaps } from '../devices/tap-devices.js';
 import { requireFreeHostNames } from '../../nics/host-names.js';
+import { readdir, rm } from '../../../host/lanes/files.js';
 
 interface MadeNics {
   readonly nics: readonly ReadyNic[];

@@ -1,5 +1,3 @@
-import { closeSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Socket } from 'node:net';
 import { conflict, Fault } from '@incus/base/fault.js';
@@ -32,6 +30,8 @@ import { OperatorStages } from '../command-line/raw-commands.js';
 import { receiveMemory, type StateFile } from '../migration/saved-state.js';
 import { serveConfig, serveDirectories } from '../devices/shared-directories.js';
 import { checkSavedSettings, recordSettings } from '../process/start-settings.js';
+import { closeSync } from '../../../host/lanes/blocking.js';
+import { rm } from '../../../host/lanes/files.js';
 
 import type { QemuRuntime } from './qemu-runtime.js';
 

@@ -1,5 +1,4 @@
 /** The driver's steps of a live migration; see `LiveMoving`. */
-import { mkdir } from 'node:fs/promises';
 import type { InstanceHandle, InstanceRef } from '../../driver.js';
 import type { LiveConnect, LiveOrder, LocalCopyOrder, ResumeOrder } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -14,6 +13,7 @@ import { copyDisks, followNvram, recoverDisks } from '../block/disk-switch.js';
 import { missesWritesToModules } from '../command-line/qemu-config.js';
 import { cancelTransfer } from '../migration/saved-state.js';
 import { refusePendingChanges } from '../process/start-settings.js';
+import { mkdir } from '../../../host/lanes/files.js';
 
 import { launch } from './launch.js';
 import type { QemuRuntime } from './qemu-runtime.js';

@@ -1,4 +1,3 @@
-import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import type { ChangeRecords } from '../../../disk/changes/change-records.js';
@@ -17,6 +16,7 @@ import type { RunningVm } from '../process/running-vm.js';
 import { filesOf, type QemuPaths } from '../process/vm-start.js';
 import { PciPassthrough } from '../devices/pci-passthrough.js';
 import { lookAtQemu, type QemuHost } from '../host/qemu-host.js';
+import { rm, writeFile } from '../../../host/lanes/files.js';
 
 /** A file in a VM's run directory, at both ends of a live migration. */
 const MOVING = 'moving';

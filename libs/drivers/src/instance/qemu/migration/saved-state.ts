@@ -1,5 +1,3 @@
-import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { FIRST_VERSION, requireFormat, STORED_FORMATS } from '@incus/base/stored-formats.js';
@@ -9,6 +7,8 @@ import { layoutOf, LayoutSchema, type VmLayout } from '../hardware/vm-layout.js'
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { flushFile } from '../../../disk/flush-file.js';
 import { settingsOf, type StartSettings, StartSettingsSchema } from '../process/start-settings.js';
+import { closeSync, fstatSync, openSync, readSync } from '../../../host/lanes/blocking.js';
+import { constants, rm } from '../../../host/lanes/files.js';
 
 /** Before QEMU's own data: a line of JSON, filled up with blanks. */
 export const HEADER_BYTES = 64 * 1024;

@@ -1,6 +1,4 @@
 /** Passes the records of changed blocks to a QEMU that starts, and takes them back before it ends. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ChangeRecords } from '../../../disk/changes/change-records.js';
 import type { DiskSpec } from '../../spec/disk.js';
@@ -8,6 +6,8 @@ import type { VmSpec } from '../../spec/instance-spec.js';
 import { nodeOfDevice } from '../block/disk-switch.js';
 import { blockNodes } from '../monitor/block-nodes.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
+import { existsSync, readFileSync, writeFileSync } from '../../../host/lanes/blocking.js';
+import { writeFile } from '../../../host/lanes/files.js';
 import { addBitmap, dirtyRanges, nameInQemu, ownBitmaps } from './mark-bitmaps.js';
 import { findThreadedDisk, serveLast } from './snapshot-server.js';
 

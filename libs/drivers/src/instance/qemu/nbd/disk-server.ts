@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -7,6 +6,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import { start, SESSION } from '../../../host/programs/process.js';
 import { connectToSocket } from '../../../host/sockets/unix-connection.js';
 import type { NbdServer } from '../../capabilities/nbd.js';
+import { mkdir, mkdtemp, rm } from '../../../host/lanes/files.js';
 
 const SOCKET = 'socket';
 const POLL_MS = 5;

@@ -1,15 +1,15 @@
 import { once } from 'node:events';
-import { open, rename, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { descriptorOf } from '../../../host/sockets/peer-credentials.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
+import { open, rename, rm } from '../../../host/lanes/files.js';
 
 /** Starts QEMU's one NBD server. QEMU may not create sockets, so it gets one, which has its name only once the server runs. */
 export async function startNbdServer(monitor: QmpClient, folder: string, name: string): Promise<void> {
   const server = createServer();
   // The directory's own path may be too long for a socket.
   const directory = await open(folder, 'r');
-  const path = `/proc/self/fd/${directory.fd}/${name}`;
+  const path = `${directory.path}/${name}`;
   try {
     await rm(`${path}.new`, { force: true });
     server.listen(`${path}.new`);

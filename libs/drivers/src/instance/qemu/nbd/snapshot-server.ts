@@ -2,8 +2,6 @@
  * Point-in-time exports of a running VM, by image fleecing: before the guest overwrites a block, QEMU copies the old content to
  * an overlay on top of the disk, and clients read the overlay. The guest's writes go to its disk as always, so nothing is merged later.
  */
-import { existsSync } from 'node:fs';
-import { open, rm, statfs, writeFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,6 +15,8 @@ import { closeFiles, fileSetsOf, nodeOfDevice } from '../block/disk-switch.js';
 import { IO_THREAD_PREFIX, ioThreadId } from '../devices/qemu-disks.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
 import { bitmapsOf, type BlockNode, blockNodes } from '../monitor/block-nodes.js';
+import { existsSync } from '../../../host/lanes/blocking.js';
+import { open, rm, statfs, writeFile } from '../../../host/lanes/files.js';
 import { startNbdServer } from './nbd-listener.js';
 
 /** Of overlays, jobs, exports and file sets, so that a later daemon finds them. */
@@ -222,7 +222,7 @@ async function addOverlay(monitor: QmpClient, path: string, disk: BlockNode, id:
   const file = await open(path, 'r+');
   try {
     await rm(path);
-    const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(file.fd, 'add-fd', { opaque: PREFIX });
+    const { 'fdset-id': set } = await file.lend((fd) => monitor.runWith<{ readonly 'fdset-id': number }>(fd, 'add-fd', { opaque: PREFIX }));
     await monitor.run('blockdev-add', {
       ...{ driver: 'qcow2', 'node-name': id, backing: disk['node-name'], cache: { 'no-flush': true } },
       file: { driver: 'file', filename: `/dev/fdset/${set}`, locking: 'off' },

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity } from '../../../host/kernel/detached.js';
@@ -7,6 +6,7 @@ import { readRunRecord } from '../../run-record.js';
 import { endVm, endProcess, endUnrecorded } from './vm-end.js';
 import { filesOf, type QemuPaths } from './vm-start.js';
 import { doesNotRespond } from '../monitor/qmp-client.js';
+import { existsSync } from '../../../host/lanes/blocking.js';
 import { type VmEvents, RunningVm } from './running-vm.js';
 
 /** Time for QEMU to open its files and devices, in milliseconds. It takes about 100; huge pages take longer. */

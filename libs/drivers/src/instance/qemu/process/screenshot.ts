@@ -1,7 +1,7 @@
-import { closeSync, openSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { QmpClient } from '../monitor/qmp-client.js';
+import { closeSync, openSync } from '../../../host/lanes/blocking.js';
+import { readFile, rm } from '../../../host/lanes/files.js';
 
 /** What the guest shows now, as PNG. @param folder For a file that QEMU gets */
 export async function takeScreenshot(monitor: QmpClient, folder: string): Promise<Buffer> {

@@ -1,7 +1,7 @@
-import { appendFileSync, renameSync, statSync } from 'node:fs';
 import { Duplex } from 'node:stream';
 import { CONSOLE_LOG_MAX } from '../../console-log.js';
 import type { ConsoleSession } from '../../sessions.js';
+import { appendFileSync, renameSync, statSync } from '../../../host/lanes/blocking.js';
 
 /** Output that a client does not read is dropped beyond this, in bytes: the guest does not wait for it. */
 const UNREAD_MAX = 1024 * 1024;

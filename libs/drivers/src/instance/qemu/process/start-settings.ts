@@ -3,13 +3,13 @@
  * not load into a QEMU started from that configuration.
  */
 import { createHash } from 'node:crypto';
-import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { wantsConfigByVirtiofs } from '../devices/shared-directories.js';
+import { readFile, writeFile } from '../../../host/lanes/files.js';
 
 type Spec = Pick<VmSpec, 'config' | 'disks' | 'tpms'>;
 

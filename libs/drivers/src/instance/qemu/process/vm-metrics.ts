@@ -1,9 +1,9 @@
-import { readFile } from 'node:fs/promises';
 import { hostTimes, type InstanceFigures } from '../../capabilities/measuring.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { cpuSeconds, hostState, type SeenVm } from './vm-state.js';
 import { deviceId } from '../options/qemu-names.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
+import { readFile } from '../../../host/lanes/files.js';
 
 interface BlockStatistics {
   /** Of the guest's device, or the path to it. */

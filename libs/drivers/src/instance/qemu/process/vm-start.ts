@@ -1,4 +1,3 @@
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/files/if-present.js';
@@ -28,6 +27,7 @@ import type { ReadyNic } from '../devices/qemu-nics.js';
 import { giveToQemu, QEMU_USER } from '../host/qemu-user.js';
 import { HELD } from '../nbd/change-handover.js';
 import { NBD_FILES } from '../nbd/snapshot-server.js';
+import { mkdir, readFile, rename, rm, writeFile } from '../../../host/lanes/files.js';
 
 export interface QemuPaths {
   /** INCUS_DIR/run: a directory per instance with its sockets and run files. */

@@ -1,8 +1,8 @@
-import { readFile } from 'node:fs/promises';
 import type { InstanceState, InstanceStateNetwork } from '@incus/api/instances/instance-state.js';
 import type { InstanceHandle } from '../../driver.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import type { VmNicSpec } from '../../spec/nic.js';
+import { readFile } from '../../../host/lanes/files.js';
 
 /** Of the clock in /proc, on every Linux that Debian runs on. */
 const TICKS_PER_SECOND = 100;

@@ -1,4 +1,3 @@
-import { lstat, readFile, readlink, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { type Fault, invalid } from '@incus/base/fault.js';
@@ -9,6 +8,7 @@ import type { StartingNvram } from '../../../start-stages.js';
 import { hasInitialVariables } from '../../../uefi/initial-variables.js';
 import { firmwareKind, NVRAM, prepareFirmware } from '../firmware.js';
 import { flushFile } from '../../../../disk/flush-file.js';
+import { lstat, readFile, readlink, rename, rm, writeFile } from '../../../../host/lanes/files.js';
 import { damaged, readVariables, withVariables } from './variable-store.js';
 
 /** The size of the flash on ARM, which has the largest. */
