@@ -15,6 +15,9 @@
  * The others are /dev/null, or for descriptor 0 the file `input`, if any. With bit 8 of `streams` the program runs as nobody
  * and can gain no rights. Only the process that started us may connect.
  *
+ * The broker never waits for a child: its input, directory or program file may be on a silent disk. "start" comes when the program runs,
+ * or after START_MS, so that the daemon's deadlines apply. Then "fail" may still follow instead of "exit".
+ *
  * Each program leads a process group. SIGKILL goes to the group, other signals to the program; when the program ends, the rest
  * of its group is killed. When descriptor 3 closes, the programs get SIGTERM, and SIGKILL after GRACE_MS. Those with bit 9 of
  * `streams` are left to finish instead.
@@ -34,6 +37,7 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -44,8 +48,7 @@
 #define STREAMS 4
 /* Longest order, in bytes: what the kernel takes as arguments and environment, and some. */
 #define ORDER_MAX (4 * 1024 * 1024)
-/* Orders and connections are matched within moments; beyond this many something is broken. */
-#define JOBS_MAX 4096
+#define START_MS 2000
 #define AS_NOBODY (1U << 8)
 #define MUST_FINISH (1U << 9)
 #define GRACE_MS 3000
@@ -61,6 +64,11 @@ struct job {
 	uint32_t wanted, present;
 	int streams[STREAMS];
 	pid_t pid;
+	/* Until the program runs, the pipe on which the child reports its errno. Else -1. */
+	int report;
+	int error;
+	/* When to say "start" at the latest; 0 if that is not due. */
+	long long announce_at;
 	/* The order's bytes, which the strings point into. */
 	char *order;
 	const char *cwd, *input;
@@ -71,7 +79,6 @@ struct job {
 #define ORDERED (1U << STREAMS)
 
 static struct job *jobs;
-static size_t job_count;
 static int listener, events;
 static pid_t daemon_pid, broker_pid;
 
@@ -84,6 +91,22 @@ static void say(const char *verb, uint32_t token, const char *rest)
 	write_all(ORDERS_FD, line, (size_t)size);
 }
 
+static void say_number(const char *verb, uint32_t token, int number)
+{
+	char text[16];
+
+	snprintf(text, sizeof(text), "%d", number);
+	say(verb, token, text);
+}
+
+static void watch(int fd)
+{
+	struct epoll_event event = { .events = EPOLLIN, .data.fd = fd };
+
+	if (epoll_ctl(events, EPOLL_CTL_ADD, fd, &event) < 0)
+		fail("broker: watch");
+}
+
 static struct job *job_of(uint32_t token)
 {
 	struct job *job;
@@ -92,15 +115,13 @@ static struct job *job_of(uint32_t token)
 		if (job->token == token)
 			return job;
 	}
-	if (job_count == JOBS_MAX)
-		fail("broker: too many jobs");
 	job = calloc(1, sizeof(*job));
 	if (job == NULL)
 		fail("memory");
 	job->token = token;
+	job->report = -1;
 	job->next = jobs;
 	jobs = job;
-	job_count++;
 	return job;
 }
 
@@ -126,7 +147,6 @@ static void forget(struct job *gone)
 		*at = gone->next;
 		forget_order(gone);
 		free(gone);
-		job_count--;
 		return;
 	}
 }
@@ -134,11 +154,16 @@ static void forget(struct job *gone)
 /* --- starting --- */
 
 /* What the program has for a descriptor that the daemon did not connect, or -1. */
-static int unconnected(const struct job *job, int number)
+static int unconnected(int number)
 {
-	if (number == 0 && job->input[0] != '\0')
-		return open(job->input, O_RDONLY | O_CLOEXEC);
 	return number < 3 ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
+}
+
+static int open_input(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	return fd < 0 ? -1 : dup2(fd, STDIN_FILENO);
 }
 
 static int become_nobody(void)
@@ -146,6 +171,12 @@ static int become_nobody(void)
 	if (setgroups(0, NULL) < 0 || setresgid(NOBODY, NOBODY, NOBODY) < 0 || setresuid(NOBODY, NOBODY, NOBODY) < 0)
 		return -1;
 	return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+}
+
+/* For a broker that is killed together with the daemon. A change of user clears this. */
+static int end_with_broker(const struct job *job)
+{
+	return job->must_finish || (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == broker_pid) ? 0 : -1;
 }
 
 static void __attribute__((noreturn)) become_program(struct job *job, int report)
@@ -160,7 +191,7 @@ static void __attribute__((noreturn)) become_program(struct job *job, int report
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	/* Streams are above the numbers they go to: none overwrites another. */
 	for (int i = 0; i < STREAMS; i++) {
-		int fd = job->present & 1U << i ? job->streams[i] : unconnected(job, i);
+		int fd = job->present & 1U << i ? job->streams[i] : unconnected(i);
 
 		if (fd < 0 && i < 3)
 			goto failed;
@@ -169,12 +200,16 @@ static void __attribute__((noreturn)) become_program(struct job *job, int report
 		else if (fd != i && dup2(fd, i) < 0)
 			goto failed;
 	}
+	/* What follows can wait for a disk. A copy of another job's stream would keep its reader from seeing the end. */
+	syscall(SYS_close_range, STREAMS, report - 1, 0);
+	syscall(SYS_close_range, report + 1, ~0U, 0);
+	if (end_with_broker(job) < 0)
+		goto failed;
+	if (job->input[0] != '\0' && open_input(job->input) < 0)
+		goto failed;
 	if (job->cwd[0] != '\0' && chdir(job->cwd) < 0)
 		goto failed;
-	if (job->as_nobody && become_nobody() < 0)
-		goto failed;
-	/* For a broker that is killed together with the daemon. A change of user clears this, so it comes last. */
-	if (!job->must_finish && (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != broker_pid))
+	if (job->as_nobody && (become_nobody() < 0 || end_with_broker(job) < 0))
 		goto failed;
 	environ = job->variables;
 	execvp(job->arguments[0], job->arguments);
@@ -186,33 +221,65 @@ failed:
 
 static void launch(struct job *job)
 {
-	int report[2], error = 0;
-	char text[32];
+	int report[2] = { -1, -1 };
 
-	if (pipe2(report, O_CLOEXEC) < 0)
-		fail("broker: pipe");
-	job->pid = fork();
-	if (job->pid == 0)
-		become_program(job, report[1]);
-	close(report[1]);
-	if (job->pid < 0)
-		error = errno;
-	else
-		/* Ends when the program runs. */
-		while (read(report[0], &error, sizeof(error)) < 0 && errno == EINTR)
-			;
-	close(report[0]);
-	if (error == 0) {
-		snprintf(text, sizeof(text), "%d", job->pid);
-		say("start", job->token, text);
-		forget_order(job);
+	if (pipe2(report, O_CLOEXEC | O_NONBLOCK) < 0 || (job->pid = fork()) < 0) {
+		say_number("fail", job->token, errno);
+		close(report[0]);
+		close(report[1]);
+		forget(job);
 		return;
 	}
-	if (job->pid > 0)
-		waitpid(job->pid, NULL, 0);
-	snprintf(text, sizeof(text), "%d", error);
-	say("fail", job->token, text);
-	forget(job);
+	if (job->pid == 0)
+		become_program(job, report[1]);
+	/* Both sides set the process group, so that it exists whichever runs first. */
+	setpgid(job->pid, job->pid);
+	close(report[1]);
+	job->report = report[0];
+	job->announce_at = uptime_ms() + START_MS;
+	watch(job->report);
+	forget_order(job);
+}
+
+static void announce(struct job *job)
+{
+	if (job->announce_at != 0 && job->error == 0)
+		say_number("start", job->token, job->pid);
+	job->announce_at = 0;
+}
+
+/* Returns the milliseconds until the next one is due, or -1. */
+static int announce_slow_starts(void)
+{
+	long long now = uptime_ms(), next = -1;
+
+	for (struct job *job = jobs; job != NULL; job = job->next) {
+		if (job->announce_at <= now)
+			announce(job);
+		else if (next < 0 || job->announce_at - now < next)
+			next = job->announce_at - now;
+	}
+	return (int)next;
+}
+
+static struct job *job_reporting_on(int fd)
+{
+	struct job *job = jobs;
+
+	while (job != NULL && job->report != fd)
+		job = job->next;
+	return job;
+}
+
+/* The pipe ends when the program runs. A failure is passed on when the child has ended. */
+static void hear_report(struct job *job)
+{
+	if (read(job->report, &job->error, sizeof(job->error)) != sizeof(job->error))
+		job->error = 0;
+	epoll_ctl(events, EPOLL_CTL_DEL, job->report, NULL);
+	close(job->report);
+	job->report = -1;
+	announce(job);
 }
 
 static void launch_if_ready(struct job *job)
@@ -374,14 +441,6 @@ static void read_orders(void)
 
 /* --- streams --- */
 
-static void watch(int fd)
-{
-	struct epoll_event event = { .events = EPOLLIN, .data.fd = fd };
-
-	if (epoll_ctl(events, EPOLL_CTL_ADD, fd, &event) < 0)
-		fail("broker: watch");
-}
-
 static void accept_stream(void)
 {
 	struct ucred peer;
@@ -442,9 +501,14 @@ static void reap(int signals)
 	while ((job = next_ended(&status)) != NULL) {
 		char text[32];
 
+		if (job->report >= 0)
+			hear_report(job);
 		snprintf(text, sizeof(text), "%d %d", WIFEXITED(status) ? WEXITSTATUS(status) : 0,
 			 WIFSIGNALED(status) ? WTERMSIG(status) : 0);
-		say("exit", job->token, text);
+		if (job->error != 0)
+			say_number("fail", job->token, job->error);
+		else
+			say("exit", job->token, text);
 		forget(job);
 	}
 }
@@ -498,7 +562,8 @@ int command_broker(int argc, char **argv)
 	say("ready", 0, "");
 	for (;;) {
 		struct epoll_event event;
-		int count = epoll_wait(events, &event, 1, -1);
+		struct job *starting;
+		int count = epoll_wait(events, &event, 1, announce_slow_starts());
 
 		if (count < 0 && errno != EINTR)
 			fail("broker: wait");
@@ -510,6 +575,8 @@ int command_broker(int argc, char **argv)
 			accept_stream();
 		else if (event.data.fd == signals)
 			reap(signals);
+		else if ((starting = job_reporting_on(event.data.fd)) != NULL)
+			hear_report(starting);
 		else
 			hear_stream(event.data.fd);
 	}

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { leaveService } from './cgroup.js';
-import { notStarted } from '../programs/missing-program.js';
+import { notStartedWith } from '../programs/missing-program.js';
 import { constants, open } from '../lanes/files.js';
 import { readFileSync } from '../lanes/blocking.js';
 
@@ -39,7 +39,7 @@ export async function startDetached(
       });
       await new Promise<void>((resolve, reject) => {
         child.once('spawn', resolve);
-        child.once('error', (cause) => reject(notStarted(argv, cause, cwd)));
+        child.once('error', (cause) => void notStartedWith(argv, cause, [cwd]).then(reject));
       });
       return { child, exited };
     });

@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import { Fault, ON_THIS_HOST } from '@incus/base/fault.js';
-import { existsSync } from '../lanes/blocking.js';
+import { isPresent } from '../lanes/files.js';
 import { installAdvice } from './packages.js';
 
 /** The packages of Debian and Ubuntu, with patterns for the programs in them that the daemon runs. */
@@ -49,22 +49,30 @@ const PACKAGES: readonly (readonly [name: string, programs: RegExp])[] = [
 /** The Debian package that has a program. */
 export const packageOf = (program: string): string | undefined => PACKAGES.find(([, programs]) => programs.test(basename(program)))?.[0];
 
-/** Why a program could not be started, with the package to install if it is missing. @param paths Its working directory and its input. */
-export function notStarted(
-  argv: readonly [string, ...string[]],
-  cause: NodeJS.ErrnoException,
-  ...paths: readonly (string | undefined)[]
-): Fault {
-  const [program] = argv;
-  return new Fault('internal', `Failed to run ${program}: ${reasonOf(program, cause, paths)}`, { argv, ...ON_THIS_HOST }, { cause });
+type Argv = readonly [string, ...string[]];
+
+/** Why a program could not be started, with the package to install if it is missing. */
+export const notStarted = (argv: Argv, cause: NodeJS.ErrnoException): Fault => failure(argv, cause, reasonOf(argv[0], cause));
+
+/** As {@link notStarted}. @param paths Its working directory and its input: the kernel reports their lack as it does that of the program. */
+export async function notStartedWith(argv: Argv, cause: NodeJS.ErrnoException, paths: readonly (string | undefined)[]): Promise<Error> {
+  try {
+    for (const path of cause.code === 'ENOENT' ? paths : [])
+      if (path !== undefined && !(await isPresent(path)))
+        return failure(argv, cause, 'its working directory or input file does not exist (ENOENT)');
+    return notStarted(argv, cause);
+  } catch (error) {
+    return error as Error;
+  }
 }
 
-function reasonOf(program: string, { code, message }: NodeJS.ErrnoException, paths: readonly (string | undefined)[]): string {
+const failure = (argv: Argv, cause: Error, reason: string): Fault =>
+  new Fault('internal', `Failed to run ${argv[0]}: ${reason}`, { argv, ...ON_THIS_HOST }, { cause });
+
+function reasonOf(program: string, { code, message }: NodeJS.ErrnoException): string {
   if (code === 'EACCES')
     return 'permission denied (EACCES). Check that the file is executable and its file system is not mounted with noexec';
   if (code !== 'ENOENT') return message;
-  // The kernel reports a missing program with the same code.
-  if (paths.some((path) => path !== undefined && !existsSync(path))) return 'its working directory or input file does not exist (ENOENT)';
   const name = packageOf(program);
   return name === undefined ? 'the program is not installed' : `the program is not installed. ${installAdvice(name)}`;
 }

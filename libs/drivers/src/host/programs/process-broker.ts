@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { rmSync } from '../lanes/blocking.js';
-import { notStarted } from './missing-program.js';
+import { notStartedWith } from './missing-program.js';
 import { killGroup } from './process-group.js';
 
 /** Descriptors a program started by the broker may have connected; the others are /dev/null. */
@@ -114,7 +114,10 @@ export class ProcessBroker {
     rmSync(this.socketPath, { force: true });
   }
 
-  /** Resolves when the program runs. @throws Fault `internal` when it cannot. */
+  /**
+   * Resolves when the program runs, or has waited 2 s for its input, directory or file. `exited` reports a failure after that.
+   * @throws Fault `internal` when it cannot run
+   */
   start({ argv, env, cwd, streams, inputPath, asNobody, mustFinish }: BrokerOrder): Promise<BrokeredProcess> {
     const token = (this.lastToken = (this.lastToken + 1) >>> 0);
     const variables = Object.entries(env).flatMap(([key, value]) => (value === undefined ? [] : [`${key}=${value}`]));
@@ -140,7 +143,7 @@ export class ProcessBroker {
           },
           failed: (error) => {
             for (const socket of sockets.values()) socket.destroy();
-            reject(notStarted(argv, error, cwd, inputPath));
+            void notStartedWith(argv, error, [cwd, inputPath]).then(leader === undefined ? reject : fail);
           },
           exited: settle,
           lost: (error) => {

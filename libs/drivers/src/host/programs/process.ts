@@ -9,7 +9,7 @@ import { Fault } from '@incus/base/fault.js';
 import { closeSync, openSync } from '../lanes/blocking.js';
 import { type Confinement, NOBODY } from './confinement.js';
 import { GroupGuard } from './group-guard.js';
-import { notStarted } from './missing-program.js';
+import { notStartedWith } from './missing-program.js';
 import { type BrokerOrder, ProcessBroker, type StreamNumber } from './process-broker.js';
 import { killGroup, watchProgress } from './process-group.js';
 import { Sandbox } from './sandbox.js';
@@ -147,7 +147,7 @@ function spawned(argv: readonly [string, ...string[]], options: SpawnOptions, mu
     const exited = new Promise<number>((settle) => {
       child.once('exit', (code, signalName) => settle(code ?? 128 + (signalName === null ? 0 : constants.signals[signalName])));
     });
-    child.once('error', (cause) => reject(notStarted(argv, cause, options.cwd?.toString())));
+    child.once('error', (cause) => void notStartedWith(argv, cause, [options.cwd?.toString()]).then(reject));
     child.once('spawn', () => {
       // All of them are sockets, whatever the types say about who reads and who writes.
       const stream = (number: StreamNumber): Duplex => present(child.stdio[number]) as Duplex;
