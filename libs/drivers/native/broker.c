@@ -20,7 +20,7 @@
  *
  * Each program leads a process group. SIGKILL goes to the group, other signals to the program; when the program ends, the rest
  * of its group is killed. When descriptor 3 closes, the programs get SIGTERM, and SIGKILL after GRACE_MS. Those with bit 9 of
- * `streams` are left to finish instead.
+ * `streams` are left to finish instead. Only those with bit 10 inherit a negative OOM score.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -51,6 +51,8 @@
 #define START_MS 2000
 #define AS_NOBODY (1U << 8)
 #define MUST_FINISH (1U << 9)
+#define ESSENTIAL (1U << 10)
+#define OOM_SCORE "/proc/self/oom_score_adj"
 #define GRACE_MS 3000
 #define GRACE_STEP_MS 5
 #define NOBODY 65534
@@ -72,7 +74,7 @@ struct job {
 	/* The order's bytes, which the strings point into. */
 	char *order;
 	const char *cwd, *input;
-	bool as_nobody, must_finish;
+	bool as_nobody, must_finish, is_essential;
 	char **arguments, **variables;
 };
 
@@ -81,6 +83,7 @@ struct job {
 static struct job *jobs;
 static int listener, events;
 static pid_t daemon_pid, broker_pid;
+static bool is_oom_protected;
 
 static void say(const char *verb, uint32_t token, const char *rest)
 {
@@ -166,6 +169,21 @@ static int open_input(const char *path)
 	return fd < 0 ? -1 : dup2(fd, STDIN_FILENO);
 }
 
+static bool has_negative_oom_score(void)
+{
+	char score[16];
+
+	return read_file(OOM_SCORE, score, sizeof(score)) > 0 && score[0] == '-';
+}
+
+/* A write by root also sets the lowest score that the program can give itself. */
+static int drop_oom_protection(void)
+{
+	int fd = open(OOM_SCORE, O_WRONLY | O_CLOEXEC);
+
+	return fd < 0 || write_all(fd, "0", 1) < 0 ? -1 : close(fd);
+}
+
 static int become_nobody(void)
 {
 	if (setgroups(0, NULL) < 0 || setresgid(NOBODY, NOBODY, NOBODY) < 0 || setresuid(NOBODY, NOBODY, NOBODY) < 0)
@@ -184,6 +202,8 @@ static void __attribute__((noreturn)) become_program(struct job *job, int report
 	sigset_t none;
 
 	if (setpgid(0, 0) < 0)
+		goto failed;
+	if (is_oom_protected && !job->is_essential && drop_oom_protection() < 0)
 		goto failed;
 	sigemptyset(&none);
 	for (int number = 1; number < NSIG; number++)
@@ -376,6 +396,7 @@ static void obey_start(struct job *job, char *order, size_t size, const uint32_t
 	job->wanted = (numbers[0] & (ORDERED - 1)) | ORDERED;
 	job->as_nobody = (numbers[0] & AS_NOBODY) != 0;
 	job->must_finish = (numbers[0] & MUST_FINISH) != 0;
+	job->is_essential = (numbers[0] & ESSENTIAL) != 0;
 	job->cwd = next_string(&at, end);
 	job->input = next_string(&at, end);
 	job->arguments = next_strings(&at, end, numbers[1]);
@@ -542,6 +563,7 @@ int command_broker(int argc, char **argv)
 	}
 	daemon_pid = getppid();
 	broker_pid = getpid();
+	is_oom_protected = has_negative_oom_score();
 	/* The end of the daemon ends us, nothing else: signals to its group or its unit are for it to act on. */
 	signal(SIGINT, SIG_IGN);
 	signal(SIGTERM, SIG_IGN);

@@ -1,13 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import {
-  chargedGroups,
-  containerGroups,
-  controllerDir,
-  groupsOutsideService,
-  joinableGroups,
-  layoutOf,
-  type CgroupLayout,
-} from './cgroup.js';
+import { chargedGroups, containerGroups, controllerDir, joinableGroups, layoutOf, type CgroupLayout } from './cgroup.js';
 import { parseMountinfo } from '../disks/mount.js';
 
 const HYBRID = parseMountinfo(
@@ -93,21 +85,4 @@ test('mountinfo: octal escapes, optional fields, bytes that are not ASCII', () =
       superOptions: 'rw',
     },
   ]);
-});
-
-describe('what outlives a daemon that is a service', () => {
-  const hybrid =
-    '41 31 0:38 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n40 31 0:37 / /sys/fs/cgroup/systemd rw - cgroup cgroup rw,name=systemd\n';
-
-  test('goes to groups of its own in the trees of systemd', () => {
-    const service = '5:memory:/system.slice/incusd.service\n1:name=systemd:/system.slice/incusd.service\n0::/system.slice/incusd.service\n';
-    expect(groupsOutsideService(service, hybrid)).toEqual([
-      '/sys/fs/cgroup/unified/incus.outliving',
-      '/sys/fs/cgroup/systemd/incus.outliving',
-    ]);
-  });
-
-  test('stays where it is when somebody started the daemon by hand', () => {
-    expect(groupsOutsideService('1:name=systemd:/user.slice/session-1.scope\n0::/user.slice/session-1.scope\n', hybrid)).toEqual([]);
-  });
 });

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { parseMountinfo, type MountEntry } from '../disks/mount.js';
-import { mkdirSync, readFileSync, writeFileSync } from '../lanes/blocking.js';
 import { readdir, readFile, rmdir, writeFile } from '../lanes/files.js';
 
 export type CgroupVersion = 'v1' | 'v2';
@@ -189,38 +188,4 @@ export async function removeGroup(dir: string): Promise<boolean> {
 function ignoreMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code === 'ENOENT') return undefined;
   throw error;
-}
-
-/** For programs that outlive the daemon; beside the groups that LXC makes for its monitors. */
-const OUTLIVING = 'incus.outliving';
-
-/**
- * Takes a program that goes on when the daemon ends, and what it has started, out of the daemon's service: systemd reports whatever it
- * finds there at the next start as the remains of a crash. Does nothing for a daemon that was not started as a service.
- */
-export function leaveService(pid: number): void {
-  const groups = groupsOutsideService(readFileSync('/proc/self/cgroup', 'utf8'), readFileSync('/proc/self/mountinfo', 'latin1'));
-  for (const group of groups) mkdirSync(group, { recursive: true });
-  if (groups.length > 0) moveWithChildren(pid, groups);
-}
-
-function moveWithChildren(pid: number, groups: readonly string[]): void {
-  try {
-    for (const group of groups) writeFileSync(join(group, 'cgroup.procs'), String(pid));
-    const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean);
-    for (const child of children) moveWithChildren(Number(child), groups);
-  } catch (error) {
-    // It has ended; who started it finds out.
-    if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-  }
-}
-
-/** Pure. In the trees in which systemd keeps its services: the one of version 2, and its own of version 1. */
-export function groupsOutsideService(procCgroup: string, mountinfo: string): string[] {
-  const { unified, legacyMounts } = layoutOf(parseMountinfo(mountinfo), '');
-  const trees = { '': unified, 'name=systemd': legacyMounts.get('name=systemd') };
-  return Object.entries(trees).flatMap(([name, tree]) => {
-    const own = procCgroup.split('\n').find((line) => line.split(':')[1] === name);
-    return tree !== undefined && own !== undefined && /[.]service(\/|$)/.test(own) ? [join(tree, OUTLIVING)] : [];
-  });
 }

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
-import { leaveService } from './cgroup.js';
 import { notStartedWith } from '../programs/missing-program.js';
 import { constants, open } from '../lanes/files.js';
 import { readFileSync } from '../lanes/blocking.js';
+import { dropOomProtection, leaveService } from '../programs/own-protection.js';
 
 /** A program that goes on when the daemon ends. */
 export interface DetachedProcess {
@@ -17,6 +17,8 @@ interface DetachedOptions {
   readonly descriptors?: readonly number[];
   /** Its whole environment, instead of our PATH. */
   readonly env?: Readonly<Record<string, string>>;
+  /** It keeps the daemon's OOM score. */
+  readonly isEssential?: boolean;
 }
 
 /**
@@ -27,7 +29,12 @@ interface DetachedOptions {
 export async function startDetached(
   argv: readonly [string, ...string[]],
   logPath: string,
-  { cwd = '/', descriptors = [], env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' } }: DetachedOptions = {},
+  {
+    cwd = '/',
+    descriptors = [],
+    isEssential = false,
+    env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' },
+  }: DetachedOptions = {},
 ): Promise<DetachedProcess> {
   const log = await open(logPath, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_APPEND, 0o640);
   try {
@@ -45,6 +52,7 @@ export async function startDetached(
     });
     child.unref();
     const pid = child.pid ?? 0;
+    if (!isEssential) dropOomProtection(pid);
     leaveService(pid);
     return { pid, exited };
   } finally {

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import { Fault } from '@incus/base/fault.js';
-import { SESSION, start } from '../programs/process.js';
+import { ESSENTIAL, start } from '../programs/process.js';
 import type { ProcessIdentity } from './detached.js';
 
 /** A reason to look at the host. It may be the daemon's own doing. */
@@ -45,7 +45,7 @@ export function monitorLines(hear: (event: HostEvent) => void): (line: string) =
  * @throws Fault `internal` if the kernel refuses
  */
 export async function openHostMonitor(sidecarPath: string, table: string, hear: (event: HostEvent) => void): Promise<HostMonitor> {
-  const monitor = await start([sidecarPath, 'monitor', table], { ...SESSION, env: {} });
+  const monitor = await start([sidecarPath, 'monitor', table], { ...ESSENTIAL, env: {} });
   let complaint = '';
   monitor.stderr.on('data', (text: Buffer) => (complaint += text.toString()));
   // If the broker is lost, the exit can no longer be reported, and the monitor may still run.

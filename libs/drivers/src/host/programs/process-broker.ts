@@ -30,6 +30,8 @@ export interface BrokerOrder {
   readonly asNobody?: boolean | undefined;
   /** It is not killed when this process or the broker ends. */
   readonly mustFinish?: boolean | undefined;
+  /** It keeps the daemon's OOM score. */
+  readonly isEssential?: boolean | undefined;
 }
 
 interface Job {
@@ -44,6 +46,7 @@ const ORDER_SIGNAL = 2;
 /** Beside the bits of the streams. */
 const AS_NOBODY = 1 << 8;
 const MUST_FINISH = 1 << 9;
+const ESSENTIAL = 1 << 10;
 
 /** Longest order the broker takes, in bytes; the kernel's limit on arguments and environment is lower. */
 const ORDER_BYTES_MAX = 4 * 1024 * 1024;
@@ -67,6 +70,7 @@ export class ProcessBroker {
   private closed = false;
 
   private constructor(
+    readonly pid: number,
     private readonly orders: Socket,
     private readonly socketPath: string,
     private readonly lost: () => void,
@@ -88,7 +92,7 @@ export class ProcessBroker {
     child.stderr?.on('data', (chunk: Buffer) => (complaint = (complaint + chunk.toString('utf8')).slice(-1000)));
     const orders = child.stdio[3];
     if (!(orders instanceof Socket)) throw new Fault('internal', `Failed to run ${sidecarPath}`);
-    const broker = new ProcessBroker(orders, socketPath, lost, () => complaint.trim());
+    const broker = new ProcessBroker(child.pid ?? 0, orders, socketPath, lost, () => complaint.trim());
     const lines = createInterface({ input: orders });
     await new Promise<void>((resolve, reject) => {
       child.once('error', (cause) => reject(new Fault('internal', `Failed to run ${sidecarPath}: ${cause.message}`, {}, { cause })));
@@ -118,7 +122,7 @@ export class ProcessBroker {
    * Resolves when the program runs, or has waited 2 s for its input, directory or file. `exited` reports a failure after that.
    * @throws Fault `internal` when it cannot run
    */
-  start({ argv, env, cwd, streams, inputPath, asNobody, mustFinish }: BrokerOrder): Promise<BrokeredProcess> {
+  start({ argv, env, cwd, streams, inputPath, asNobody, mustFinish, isEssential }: BrokerOrder): Promise<BrokeredProcess> {
     const token = (this.lastToken = (this.lastToken + 1) >>> 0);
     const variables = Object.entries(env).flatMap(([key, value]) => (value === undefined ? [] : [`${key}=${value}`]));
     const texts = [cwd ?? '', inputPath ?? '', ...argv, ...variables];
@@ -126,7 +130,7 @@ export class ProcessBroker {
     return new Promise((resolve, reject) => {
       const refuse = (why: string): void => reject(new Fault('internal', `Failed to run ${program}: ${why}`, { argv }));
       if (texts.some((text) => text.includes('\0'))) return refuse('an argument contains a NUL byte');
-      const flags = (asNobody === true ? AS_NOBODY : 0) | (mustFinish === true ? MUST_FINISH : 0);
+      const flags = (asNobody === true ? AS_NOBODY : 0) | (mustFinish === true ? MUST_FINISH : 0) | (isEssential === true ? ESSENTIAL : 0);
       const mask = streams.reduce<number>((bits, stream) => bits | (1 << stream), flags);
       const head = numbers(token, ORDER_START, mask, argv.length, variables.length);
       const order = Buffer.concat([head, Buffer.from(`${texts.join('\0')}\0`, 'utf8')]);

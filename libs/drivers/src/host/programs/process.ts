@@ -10,9 +10,11 @@ import { closeSync, openSync } from '../lanes/blocking.js';
 import { type Confinement, NOBODY } from './confinement.js';
 import { GroupGuard } from './group-guard.js';
 import { notStartedWith } from './missing-program.js';
-import { type BrokerOrder, ProcessBroker, type StreamNumber } from './process-broker.js';
+import type { BrokerOrder, StreamNumber } from './process-broker.js';
 import { killGroup, watchProgress } from './process-group.js';
 import { Sandbox } from './sandbox.js';
+import { isService, leaveService, withoutOomProtection } from './own-protection.js';
+import { BrokerKeeper } from './broker-keeper.js';
 
 /** What a finished command left. `exitCode` is 128+N when signal N ended it, as shells report it. */
 export interface ProcessResult {
@@ -44,47 +46,46 @@ export interface ProcessOptions {
 export type StreamOptions = Pick<ProcessOptions, 'env' | 'cwd' | 'stallMs' | 'confinement' | 'prefix'> & {
   /** An open file or socket that the program gets as descriptor 3. */
   readonly descriptor?: number;
+  /** See {@link ESSENTIAL}. */
+  readonly isEssential?: boolean;
 };
 
 /** The deadline of transfers. The other side may read a whole disk before it sends anything. */
 export const TRANSFER = { stallMs: 6 * 3600_000 } as const;
 /** No deadline, for a program that may rightly wait for ever: a user's session, or a server. */
 export const SESSION = { stallMs: Number.POSITIVE_INFINITY } as const;
+/** For a small helper that the daemon cannot work without. It shares the daemon's protection against busy guests (decision 92). */
+export const ESSENTIAL = { ...SESSION, isEssential: true } as const;
 
-/** Pause before a broker that was lost is replaced, in milliseconds; until then programs are forked from here. */
-const BROKER_PAUSE_MS = 1_000;
+const TIMEOUT_MS = 60_000;
 
-/** One for the whole process, as forking is: everybody who starts programs gains, nobody has to know. */
-let broker: ProcessBroker | undefined;
-let brokerWanted = false;
 const guard = new GroupGuard();
+/** One for the whole process. While it is missing, programs are forked from here. */
+const ownBroker = new BrokerKeeper(() => guard.rest());
+/** Its programs begin outside of the daemon's service. Moving each of them would wait for the kernel every time. */
+const outsideBroker = new BrokerKeeper((pid) => leaveService(pid, 'incus.programs'));
+let hasOutsideBroker = false;
 export const sandbox = new Sandbox(run);
 
 export { NOBODY };
 
 /**
  * From now on programs are started by a small process of their own instead of by forking this one, which stops it for
- * milliseconds (see {@link ProcessBroker}). Without this call, or where it fails, everything works the same but slower.
- * @param socketPath At most 107 bytes, in a directory only root may write to.
+ * milliseconds (see `ProcessBroker`). Without this call, or where it fails, everything works the same but slower.
+ * @param socketPath At most 106 bytes, in a directory only root may write to.
  */
 export async function openProcessBroker(sidecarPath: string, socketPath: string): Promise<void> {
-  brokerWanted = true;
-  const reopen = (): void => {
-    broker = undefined;
-    const again = (): void => void (brokerWanted && openProcessBroker(sidecarPath, socketPath).catch(reopen));
-    setTimeout(again, BROKER_PAUSE_MS).unref();
-  };
-  const opened = await ProcessBroker.open(sidecarPath, socketPath, reopen);
-  if (brokerWanted) broker = opened;
-  else opened.close();
-  guard.rest();
+  await ownBroker.open(sidecarPath, socketPath);
+  if (!isService()) return;
+  await outsideBroker.open(sidecarPath, `${socketPath}2`);
+  hasOutsideBroker = true;
 }
 
 /** Ends the programs that the broker has started. */
 export function closeProcessBroker(): void {
-  brokerWanted = false;
-  broker?.close();
-  broker = undefined;
+  ownBroker.close();
+  outsideBroker.close();
+  hasOutsideBroker = false;
 }
 
 /** A program just started, by either way. Streams not asked for are /dev/null. */
@@ -97,7 +98,13 @@ interface Launched {
   readonly kill: (signal: number) => void;
 }
 
-type LaunchOptions = StreamOptions & Pick<ProcessOptions, 'mustFinish'> & Pick<BrokerOrder, 'inputPath' | 'asNobody'>;
+type LaunchOptions = StreamOptions &
+  Pick<ProcessOptions, 'mustFinish'> &
+  Pick<BrokerOrder, 'inputPath' | 'asNobody'> & { readonly isShort?: boolean };
+
+/** A short command, such as `ip` or `nft`, runs with the daemon's share of the CPU. Transfers and sessions compete as a guest does. */
+const isShort = ({ stallMs, confinement, timeoutMs = TIMEOUT_MS }: ProcessOptions): boolean =>
+  stallMs === undefined && confinement === undefined && timeoutMs <= TIMEOUT_MS;
 
 async function launch(command: readonly [string, ...string[]], given: LaunchOptions, streams: readonly StreamNumber[]): Promise<Launched> {
   const confined = given.confinement === undefined ? undefined : await sandbox.command(command, given.confinement);
@@ -105,7 +112,15 @@ async function launch(command: readonly [string, ...string[]], given: LaunchOpti
   // The sandbox changes the user itself, and needs root for that.
   const options = confined === undefined ? given : { ...given, asNobody: false };
   const env = options.env ?? process.env;
-  if (!broker?.usable || options.descriptor !== undefined) return fork(argv, { ...options, env, cwd: options.cwd }, streams);
+  const isOutside = hasOutsideBroker && options.isShort !== true && options.isEssential !== true;
+  const broker = (isOutside ? outsideBroker : ownBroker).usable;
+  if (broker === undefined || options.descriptor !== undefined) {
+    const program = options.isEssential === true ? argv : await withoutOomProtection(argv);
+    const forked = await fork(program, { ...options, env, cwd: options.cwd }, streams);
+    // Only servers are moved. The child of an exec session could be in its container's cgroup by now, and must stay there.
+    if (isOutside && options.descriptor !== undefined) leaveService(forked.pid, 'incus.programs');
+    return forked;
+  }
   const started = await broker.start({ ...options, argv, env, cwd: options.cwd, streams });
   return { ...started, stream: (number) => present(started.streams.get(number)) };
 }
@@ -209,12 +224,12 @@ function collect(stream: Readable, bytesMax: number): () => string {
  */
 export async function run(argv: readonly [string, ...string[]], options: ProcessOptions = {}): Promise<ProcessResult> {
   const hasInput = options.input !== undefined && options.input.length > 0;
-  const child = await launch(argv, options, hasInput ? [0, 1, 2] : [1, 2]);
+  const child = await launch(argv, { ...options, isShort: isShort(options) }, hasInput ? [0, 1, 2] : [1, 2]);
   const bytesMax = options.outputBytesMax ?? 1024 * 1024;
   const [stdout, stderr] = ([1, 2] as const).map((number) => collect(child.stream(number), bytesMax));
   let timedOut = false;
   const abort = (): void => abandon(child);
-  const { stallMs, timeoutMs = stallMs === undefined ? 60_000 : undefined } = options;
+  const { stallMs, timeoutMs = stallMs === undefined ? TIMEOUT_MS : undefined } = options;
   const throwIfStalled = killOnStall(child, argv, stallMs ?? Number.POSITIVE_INFINITY);
   const timeOut = (): void => {
     timedOut = true;

@@ -53,7 +53,7 @@ export class MemberLease {
   /** Starts the fence process unless it runs. There must be a lease. @throws Fault if it does not start */
   async guard(): Promise<void> {
     if (this.isGuarded()) return;
-    await startDetached([this.sidecarPath, 'fence', this.runDir], join(this.runDir, 'fence.log'));
+    await startDetached([this.sidecarPath, 'fence', this.runDir], join(this.runDir, 'fence.log'), { isEssential: true });
     for (const deadline = performance.now() + GUARD_WAIT_MS; !this.isGuarded(); await pause(GUARD_LOOK_MS))
       if (performance.now() > deadline) throw new Fault('internal', 'The program that ends instances of a lost member does not run');
   }

@@ -1,11 +1,11 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { leaveService } from '../../host/kernel/cgroup.js';
 import { isRunning, type ProcessIdentity, signalProcess } from '../../host/kernel/detached.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { run } from '../../host/programs/process.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { readFile, writeFile } from '../../host/lanes/files.js';
+import { leaveService } from '../../host/programs/own-protection.js';
 import type { ApplicationFiles } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
 import type { SidecarAgent } from './sidecar-agent.js';

@@ -16,7 +16,7 @@ export interface ExecPlace {
   readonly filterCache: string;
   /** Resource limits by their LXC names, as `kernelLimits` gives them. */
   readonly limits: ReadonlyMap<string, string>;
-  /** The `oom_score_adj` of the command; with 0 it inherits that of the daemon. */
+  /** The `oom_score_adj` of the command. */
   readonly oomPriority: number;
 }
 

@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline';
-import { start, type RunningProcess, SESSION } from '../../host/programs/process.js';
+import { start, type RunningProcess, ESSENTIAL } from '../../host/programs/process.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
 
 /** An interface of a container's network namespace as the agent prints it. */
@@ -47,7 +47,7 @@ export class SidecarAgent {
   constructor(private readonly sidecarPath: string) {}
 
   async open(): Promise<void> {
-    const agent = await start([this.sidecarPath, 'agent'], { ...SESSION, env: {} });
+    const agent = await start([this.sidecarPath, 'agent'], { ...ESSENTIAL, env: {} });
     const openedAt = performance.now();
     this.running = agent;
     createInterface({ input: agent.stdout }).on('line', (line) => this.hear(line));

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
-import { leaveService } from '../../host/kernel/cgroup.js';
 import { inspectProcess, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
 import { run } from '../../host/programs/process.js';
 import { ownRules } from '../../network/firewall/own-rules.js';
 import type { ProxySpec, RelayedProxy } from '../spec/proxy.js';
 import { mkdir, readdir, readFile, rm, writeFile } from '../../host/lanes/files.js';
+import { leaveService } from '../../host/programs/own-protection.js';
 import { addNat, natOwner, natRuleset, removeNat } from './proxy-nat.js';
 
 /** How long a relay may take to exit, in milliseconds. It usually takes about one. */

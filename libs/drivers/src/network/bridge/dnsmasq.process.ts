@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { leaveService } from '../../host/kernel/cgroup.js';
 import { inspectProcess, isRunning, signalProcess, startDetached, type ProcessIdentity } from '../../host/kernel/detached.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { readdirSync, rmSync } from '../../host/lanes/blocking.js';
+import { leaveService } from '../../host/programs/own-protection.js';
 import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
 import { makeDirectory, readText, replaceChanged, replaceDirectory, replaceFile } from './dnsmasq-files.js';
 import { nicsIn, parseHostLine, servedNames } from './dnsmasq-hosts.js';

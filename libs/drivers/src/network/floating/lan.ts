@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os';
 import { createInterface } from 'node:readline';
 import { Fault } from '@incus/base/fault.js';
-import { type RunningProcess, runOk, SESSION, start } from '../../host/programs/process.js';
+import { type RunningProcess, runOk, ESSENTIAL, start } from '../../host/programs/process.js';
 import { contains, formatIp, type IpInterface, networkOf, parseCidr, parseIp } from '../addresses/ip-address.js';
 
 export interface LinkAddress {
@@ -103,7 +103,7 @@ export class HostLan implements Lan {
   }
 
   private async open(): Promise<Helper> {
-    const process = await start([this.sidecar, 'floating'], { ...SESSION, env: {} }).catch((error: unknown) => {
+    const process = await start([this.sidecar, 'floating'], { ...ESSENTIAL, env: {} }).catch((error: unknown) => {
       this.helper = undefined;
       throw error;
     });

@@ -2,12 +2,12 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/files/if-present.js';
-import { leaveService } from '../../../host/kernel/cgroup.js';
 import { type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
 import { run } from '../../../host/programs/process.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { AGENT_DEVICE, type AgentDevices } from '../guest-agents.js';
 import { access, constants, mkdir, readFile } from '../../../host/lanes/files.js';
+import { leaveService } from '../../../host/programs/own-protection.js';
 
 export interface VsockPaths {
   readonly runDir: string;
