@@ -222,6 +222,14 @@ tests:
           - { labels: '{alertname="IncusBackupOverdue",name="data",repository="r"}', value: 1 }
           - { labels: '{alertname="IncusBackupRepositoryDamaged",repository="r"}', value: 1 }
 
+  - name: a silent share alerts, and a disk that spins up does not
+    interval: 1m
+    input_series:
+      - { series: 'incus_disk_silent_seconds{instance="a",kind="mount",disk="/nas"}', values: "10+60x5" }
+      - { series: 'incus_disk_silent_seconds{instance="a",kind="pool",disk="archive"}', values: "10x5" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="IncusDiskSilent",alertstate="firing"})', eval_time: 2m, exp_samples: [{ value: 1 }] }
+
   - name: a rolling upgrade raises no alert
     interval: 1m
     input_series:

@@ -152,6 +152,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "pool {{ $labels.pool }} on {{ $labels.instance }} is unavailable or hangs"
+      - alert: IncusDiskSilent
+        expr: incus_disk_silent_seconds >= 30
+        labels: { severity: critical }
+        annotations:
+          summary: "a disk of {{ $labels.instance }} does not answer: {{ $labels.kind }} {{ $labels.disk }}"
       - alert: IncusPoolNearlyFull
         expr: incus_storage_pool_used_bytes / incus_storage_pool_size_bytes > 0.9
         for: 10m

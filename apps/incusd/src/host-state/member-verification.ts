@@ -28,7 +28,7 @@ export class MemberVerification {
       ...(await this.host.compare(new Set(HOST_PARTS), repair)),
       ...(this.settings.fake ? [] : await this.guests.compareRelays(repair)),
       ...this.records.database(),
-      ...this.records.references(),
+      ...(await this.records.references()),
       ...(await this.pools.compare(withShared)),
       ...(await this.images.compare(repair, signal)),
     ];

@@ -12,6 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { type Difference, found, uncompared } from './difference.js';
 import { objectName } from '../access/object-name.js';
+import { HostPaths } from '../instances/devices/host-paths.js';
 
 /** Checks this member's replica of the database, its journal, and the objects that its instances name. It repairs nothing. */
 @Injectable()
@@ -38,21 +39,23 @@ export class RecordComparison {
     ];
   }
 
-  references(): Difference[] {
-    return this.store.readNow((view) =>
-      listInstancesOfMember(view, this.thisMember.id).flatMap((instance) => referencesOf(view, instance)),
+  references(): Promise<Difference[]> {
+    return HostPaths.during((paths) =>
+      this.store.readNow((view) =>
+        listInstancesOfMember(view, this.thisMember.id).flatMap((instance) => referencesOf(view, instance, paths)),
+      ),
     );
   }
 }
 
-function referencesOf(view: View, instance: InstanceRecord): Difference[] {
+function referencesOf(view: View, instance: InstanceRecord, paths: HostPaths): Difference[] {
   const subject = { area: 'reference', object: objectName('instance', instance) };
   try {
     const { pool, project, name, type } = rootVolumeOf(instance);
     const hasVolume = findStorageVolume(view, { pool, project, name, type }) !== undefined;
     return [
       ...(hasVolume ? [] : [found(subject, `The database lacks its volume in pool ${quote(pool)}`, 'Report this with a support bundle')]),
-      ...outdatedDevices(view, instance).map((device) =>
+      ...outdatedDevices(view, instance, paths).map((device) =>
         found(subject, `Device ${quote(device.name)}: ${device.reason.message}`, 'Correct or remove the device'),
       ),
     ];

@@ -11,6 +11,8 @@ import { HealthMetrics } from './health-metrics.js';
 import { LoopDelay } from './loop-delay.js';
 import { RELEASE } from '@incus/api/server/release.js';
 import { readdir, readFile } from '@incus/drivers/host/lanes/files.js';
+import { LATE_MS } from '@incus/drivers/host/lanes/lane.js';
+import { within } from '../deadline.js';
 
 /** Seconds: from what a cached answer takes to what an operator calls hanging. */
 const ANSWER_BOUNDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
@@ -30,7 +32,7 @@ export class DaemonMetrics {
     @StoreOf private readonly store: Store,
     @EventHubOf private readonly events: EventHub,
     @Inject(OperationsService) private readonly operations: OperationsService,
-    @Inject(HealthMetrics) health: HealthMetrics,
+    @Inject(HealthMetrics) private readonly health: HealthMetrics,
   ) {
     const registers = [this.registry];
     const labelNames = ['method', 'route'];
@@ -71,8 +73,10 @@ export class DaemonMetrics {
   }
 
   async text(): Promise<string> {
-    const own = await this.registry.metrics();
-    return `${this.contractText()}${own}\n${logText(await this.store.log.measurements())}`;
+    // The log's thread may be waiting for the system disk.
+    const measuring = within(LATE_MS, this.store.log.measurements());
+    const [own, disks, log] = await Promise.all([this.registry.metrics(), this.health.diskText(), measuring]);
+    return `${this.contractText()}${own}\n${disks}${log === undefined ? '' : logText(log)}`;
   }
 
   private contractText(): string {

@@ -3,12 +3,12 @@ import { Injectable } from '@nestjs/common';
 import { countNewWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Gauge, type Registry } from 'prom-client';
-import { statfs } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../clock.js';
 import { Settings } from '../config/settings.js';
 import { ServerCertificate, MemberIdentity } from '../member/certificate.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
+import { databaseDiskSeries, silenceSeries } from './disk-series.js';
 
 /** Figures for alerts about what an operator has to mend: a full disk, a wrong clock, a certificate that ends, open warnings. */
 @Injectable()
@@ -21,9 +21,12 @@ export class HealthMetrics {
     @MemberIdentity private readonly identity: ServerCertificate,
   ) {}
 
+  async diskText(): Promise<string> {
+    return (await databaseDiskSeries(this.settings.paths.databases)) + silenceSeries();
+  }
+
   addTo(registry: Registry): void {
     const { store } = this;
-    const { databases } = this.settings.paths;
     const gauge = (name: string, help: string, value: () => number | Promise<number>): void => {
       const made: Gauge = new Gauge({ name, help, registers: [registry], collect: async () => made.set(await value()) });
     };
@@ -32,14 +35,6 @@ export class HealthMetrics {
       return members.some((member) => member.id === self && member.isFull === true);
     };
     gauge('incus_database_disk_full', '1 if the disk is too full for the database of this member, else 0.', () => (isFull() ? 1 : 0));
-    gauge('incus_database_disk_avail_bytes', 'Free space on the database disk, in bytes.', async () => {
-      const { bavail, bsize } = await statfs(databases);
-      return bavail * bsize;
-    });
-    gauge('incus_database_disk_size_bytes', 'Size of the database disk, in bytes.', async () => {
-      const { blocks, bsize } = await statfs(databases);
-      return blocks * bsize;
-    });
     gauge('incus_clock_seconds', 'Clock of this member, in seconds since the Unix epoch.', () => clock.nowMs() / 1000);
     gauge('incus_warnings_new', 'New warnings about this member: neither acknowledged nor resolved.', () =>
       store.readNow((view) => countNewWarnings(view, this.thisMember.id)),

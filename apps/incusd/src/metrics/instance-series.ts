@@ -35,7 +35,7 @@ const network =
     for (const found of networks) note(found[key], labelText('device', found.device));
   };
 
-/** The contract's series of instances, in its order; names without the prefix. */
+/** The contract's series of instances, in its order, then ours; names without the prefix. */
 const SERIES: readonly (readonly [name: string, type: SeriesType, help: string, values: Values])[] = [
   [
     'cpu_seconds_total',
@@ -82,6 +82,14 @@ const SERIES: readonly (readonly [name: string, type: SeriesType, help: string, 
   ['procs_total', 'gauge', 'The number of running processes.', ({ processes }, note) => note(processes)],
   ['boot_time_seconds', 'gauge', 'Start of the instance, in seconds since the Unix epoch.', (all, note) => note(all.bootTimeSeconds)],
   ['time_seconds', 'gauge', 'Clock of the instance, in seconds since the Unix epoch.', (all, note) => note(all.timeSeconds)],
+  [
+    'filesystem_silent',
+    'gauge',
+    '1 for a filesystem whose sizes are missing, because it does not answer.',
+    ({ silentMounts = [] }, note) => {
+      for (const mountpoint of silentMounts) note(1, labelText('mountpoint', mountpoint));
+    },
+  ],
 ];
 
 /** Yields the text of one series after the other. That of a series without samples is empty. */

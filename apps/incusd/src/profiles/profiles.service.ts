@@ -25,6 +25,7 @@ import { ConfigChecks } from '../instances/admission/config-checks.js';
 import { StoreOf } from '../store.port.js';
 import { ProfileUsers } from '../instances/core/profile-users.port.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
+import { HostPaths } from '../instances/devices/host-paths.js';
 
 /** Each of them loses to somebody who succeeded. */
 const ATTEMPTS_MAX = 100;
@@ -55,7 +56,7 @@ export class ProfilesService {
   async create(caller: Caller, post: ProfilesPost): Promise<string> {
     checkProfileName(post.name);
     this.store.readNow((view) => demandReferences(view, caller, caller.project, post));
-    this.checks.profile(post, caller.project);
+    await HostPaths.during((paths) => this.checks.profile(post, caller.project, { paths }));
     await this.checks.raw(post);
     return this.store.transaction(async (tx) => {
       const project = getProject(tx, home(tx, caller));
@@ -83,7 +84,7 @@ export class ProfilesService {
     const current = await this.store.read((view) => found(view, caller, name, missing));
     const put = change(render(caller, current));
     this.store.readNow((view) => demandReferences(view, caller, caller.project, put, current));
-    this.checks.profile(put, caller.project, { ...current, held: current.devices });
+    await HostPaths.during((paths) => this.checks.profile(put, caller.project, { ...current, held: current.devices, paths }));
     await this.checks.raw(put, current);
     await this.users.profileChanging(caller, current, put, () =>
       this.store.transaction(async (tx) => {

@@ -8,7 +8,8 @@ import { findReplica } from '@incus/db/repositories/replication/replicas.reposit
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
-import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { unlessLate } from '@incus/drivers/host/lanes/unless-late.js';
+import { isPresent } from '@incus/drivers/host/lanes/files.js';
 import { DriverFactsService } from '../drivers/driver-facts.service.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { VolumeTrees } from '../replication/core/volume-trees.js';
@@ -53,7 +54,8 @@ export class StartObstacles {
     for (const [name, device] of Object.entries(instance.expandedDevices)) {
       if (device['type'] === 'disk' && device['pool']) this.mounts.usable(device['pool']);
       const path = hostPathOf(device);
-      if (path !== undefined && !existsSync(path)) return `It lacks ${quote(path)}, which the device ${quote(name)} needs`;
+      if (path !== undefined && !(await unlessLate(path, isPresent)))
+        return `It lacks ${quote(path)}, which the device ${quote(name)} needs`;
     }
     return (await this.drivers.obstacle(instance.type)) ?? this.missingTree(instance);
   }
@@ -63,7 +65,8 @@ export class StartObstacles {
     const [row, { volumes }] = [rowNow(), this.store.readNow((view) => planReplication(view, instance, isSharedPool))];
     if (row === undefined) return undefined;
     for (const volume of volumes) {
-      const tree = await new VolumeTrees(this.mounts.usable(volume.pool), row.key, volume).find(row.mark);
+      const pool = this.mounts.usable(volume.pool);
+      const tree = await unlessLate(pool.spec.path, () => new VolumeTrees(pool, row.key, volume).find(row.mark));
       // An update may have replaced the copy meanwhile.
       if (tree === undefined && rowNow()?.mark === row.mark)
         return `Its copy of volume ${quote(volume.name)} is missing in pool ${quote(volume.pool)}`;

@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { rootVolumeOf } from '../instances/core/root-volume.js';
 import { Log } from '../log.js';
 import { InstanceVolumes } from '../storage/instance-volumes/instance-volumes.port.js';
@@ -36,7 +37,12 @@ export class RootDiskUsage {
   /** Updates the disks that have waited longest, in the background. */
   refresh(disks: readonly RootDisk[]): void {
     const nowMs = performance.now();
-    const due = disks.filter(({ pool, dueMs }) => dueMs <= nowMs && !this.asked.has(pool)).sort((a, b) => a.dueMs - b.dueMs);
+    const silent = new Set(lanes.silent.filter(({ kind }) => kind === 'pool').map(({ name }) => name));
+    // The history shows a gap, and not an old figure.
+    for (const disk of disks) if (silent.has(disk.pool) && disk.dueMs <= nowMs) disk.bytes = undefined;
+    const due = disks
+      .filter(({ pool, dueMs }) => dueMs <= nowMs && !silent.has(pool) && !this.asked.has(pool))
+      .sort((a, b) => a.dueMs - b.dueMs);
     for (const pool of new Set(due.map((disk) => disk.pool)))
       void this.askPool(pool, due.filter((disk) => disk.pool === pool).slice(0, AT_MOST));
   }

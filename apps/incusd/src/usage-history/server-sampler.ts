@@ -3,6 +3,7 @@ import { Injectable } from '@nestjs/common';
 import type { UsageHistory } from '@incus/api/host/usage.js';
 import { HostUsage } from '@incus/drivers/host/usage/host-usage.js';
 import { statfs } from '@incus/drivers/host/lanes/files.js';
+import { orLate } from '@incus/drivers/host/lanes/unless-late.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { LastingFailure } from './lasting-failure.js';
@@ -39,12 +40,17 @@ export class ServerSampler {
   /** Never rejects. */
   async round(): Promise<void> {
     await this.failure.attempt(async () => {
-      if (performance.now() >= this.diskDueMs) {
-        const { blocks, bfree, bsize } = await statfs(this.settings.paths.dir);
-        this.disk = { used: (blocks - bfree) * bsize, total: blocks * bsize };
-        this.diskDueMs = performance.now() + DISK_EVERY_MS;
-      }
-      this.histories.add(SERVER_KEY, this.meter.sample({ ...this.host.read(), diskBytes: this.disk?.used }, now()));
+      const isKnown = performance.now() < this.diskDueMs || (await this.measureDisk());
+      this.histories.add(SERVER_KEY, this.meter.sample({ ...this.host.read(), diskBytes: isKnown ? this.disk?.used : undefined }, now()));
     });
+  }
+
+  /** @returns Whether it has answered */
+  private async measureDisk(): Promise<boolean> {
+    const space = await orLate(this.settings.paths.databases, () => statfs(this.settings.paths.dir));
+    if (space === 'late') return false;
+    this.disk = { used: (space.blocks - space.bfree) * space.bsize, total: space.blocks * space.bsize };
+    this.diskDueMs = performance.now() + DISK_EVERY_MS;
+    return true;
   }
 }

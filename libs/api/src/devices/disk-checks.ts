@@ -41,7 +41,9 @@ function diskError({ name, device, diskPaths }: Subject, context: DeviceContext)
   if (device['size.state'] && !isRoot) return 'Only the root disk may have a migration size quota';
   // The client of such a disk need not know what the host has at the path.
   const takesAnyPath = device.shift === 'auto' || isTrue(device['source.create']);
-  if (device.recursive && (isRoot || (!takesAnyPath && context.isDirectory?.(source) === false))) {
+  // The change of a different device does not wait for the share of this one.
+  const isLookedAt = !takesAnyPath && !isSame(device, context.stored?.[name]);
+  if (device.recursive && (isRoot || (isLookedAt && context.isDirectory?.(source) === false))) {
     return 'The recursive option is only supported for additional bind-mounted paths';
   }
   // With shift=auto the driver prepares the mounts itself, and makes each one read-only.

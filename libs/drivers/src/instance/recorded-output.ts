@@ -5,8 +5,8 @@
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
+import { Locks } from '@incus/base/locks.js';
 import { ifPresent } from '../host/files/if-present.js';
-import { closeSync, fstatSync, openSync, readSync, writeFileSync, writeSync } from '../host/lanes/blocking.js';
 import { constants, mkdir, open, readdir, rm, stat, truncate } from '../host/lanes/files.js';
 
 const MIB = 1024 ** 2;
@@ -17,29 +17,29 @@ export const CUT_NOTICE = '\n[incus: the output was cut here, at the limit for r
 const ROOM_FILE = '.room';
 const IS_LITTLE_ENDIAN = endianness() === 'LE';
 
-function writeRoom(descriptor: number, bytes: number): void {
-  const view = new DataView(new ArrayBuffer(8));
-  view.setBigInt64(0, BigInt(bytes), IS_LITTLE_ENDIAN);
-  writeSync(descriptor, view, 0, 8, 0);
+/** By the path of the room file. */
+const locks = new Locks();
+
+/** Changes the number in the room file. @returns By how much it has shrunk */
+function changeRoom(path: string, next: (left: number) => number): Promise<number> {
+  return locks.run(path, async () => {
+    const file = await open(path, constants.O_RDWR | constants.O_CREAT, 0o600);
+    try {
+      const view = new DataView(new ArrayBuffer(8));
+      const buffer = Buffer.from(view.buffer);
+      await file.read({ buffer, position: 0 });
+      const before = Number(view.getBigInt64(0, IS_LITTLE_ENDIAN));
+      const after = next(before);
+      view.setBigInt64(0, BigInt(after), IS_LITTLE_ENDIAN);
+      await file.write(buffer, 0, buffer.length, 0);
+      return before - after;
+    } finally {
+      await file.close();
+    }
+  });
 }
 
-function withRoom<T>(path: string, work: (descriptor: number) => T): T {
-  const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600);
-  try {
-    return work(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-function takeRoom(descriptor: number, wanted: number): number {
-  const view = new DataView(new ArrayBuffer(8));
-  readSync(descriptor, view, 0, 8, 0);
-  const left = Number(view.getBigInt64(0, IS_LITTLE_ENDIAN));
-  const taken = Math.max(0, Math.min(wanted, left));
-  writeRoom(descriptor, left - taken);
-  return taken;
-}
+const takeRoom = (path: string, wanted: number): Promise<number> => changeRoom(path, (left) => left - Math.max(0, Math.min(wanted, left)));
 
 /** Frees its space at once, also if a process still has it open. */
 export async function removeRecording(path: string): Promise<void> {
@@ -63,34 +63,27 @@ export async function makeRoom(folder: string): Promise<string> {
     else [keptBytes, keptFiles] = [keptBytes + bytes, keptFiles + 1];
   }
   const room = join(folder, ROOM_FILE);
-  withRoom(room, (descriptor) => writeRoom(descriptor, RECORDED.instanceBytes - keptBytes));
+  await changeRoom(room, () => RECORDED.instanceBytes - keptBytes);
   return room;
 }
 
 /** Appends to a recording within the limits, and drops the rest. @param room Undefined: the file keeps nothing, as /dev/null. */
 export function recordingTo(path: string, room: string | undefined): Writable {
-  const file = openSync(path, 'a', 0o600);
+  const opened = open(path, 'a', 0o600);
   let [left, isCut] = [RECORDED.fileBytes as number, false];
-  const append = (chunk: Buffer): void => {
-    if (room === undefined || isCut || fstatSync(file).nlink === 0) return;
-    const kept = withRoom(room, (descriptor) => takeRoom(descriptor, Math.min(chunk.length, left)));
+  const append = async (chunk: Buffer): Promise<void> => {
+    const file = await opened;
+    if (room === undefined || isCut || (await file.stat()).nlink === 0) return;
+    const kept = await takeRoom(room, Math.min(chunk.length, left));
     [left, isCut] = [left - kept, kept < chunk.length];
-    writeFileSync(file, chunk.subarray(0, kept));
-    if (isCut) writeFileSync(file, CUT_NOTICE);
+    await file.writeFile(chunk.subarray(0, kept));
+    if (isCut) await file.writeFile(CUT_NOTICE);
   };
+  const close = async (): Promise<void> => (await opened).close();
   return new Writable({
-    write(chunk: Buffer, _encoding, done): void {
-      try {
-        append(chunk);
-      } catch (error) {
-        return done(error as Error);
-      }
-      done();
-    },
-    destroy(error, done): void {
-      closeSync(file);
-      done(error);
-    },
+    construct: (done) => void opened.then(() => done(), done),
+    writev: (parts, done) => void append(Buffer.concat(parts.map(({ chunk }) => chunk as Buffer))).then(() => done(), done),
+    destroy: (error, done) => void close().then(() => done(error), done),
   });
 }
 

@@ -36,6 +36,7 @@ import { mayBeJob, startStep, startSteps, stopStep, trialStep } from './instance
 import { NewInstances } from './new-instances.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
 import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
+import { HostPaths } from '../../instances/devices/host-paths.js';
 
 const stateText = (isRunning: boolean): string => (isRunning ? 'running' : 'stopped');
 
@@ -157,7 +158,9 @@ export class InstanceKind implements Kind {
     await checks.raw(put, { config: stored.expandedConfig, devices: stored.expandedDevices });
     return rehearsal.transaction(async (tx) => {
       demandReferences(tx, scene.callerOf(wanted), stored.project, put, stored);
-      const after = editedInstance(tx, checks, stored, put, { isElsewhere: stored.nodeId !== this.thisMember.id });
+      const after = await HostPaths.during((paths) =>
+        editedInstance(tx, checks, stored, put, { paths, isElsewhere: stored.nodeId !== this.thisMember.id }),
+      );
       await updateInstance(tx, stored.id, effectiveProject(tx, stored.project, 'profiles'), after);
       return after;
     });

@@ -20,6 +20,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { type Outcome, posted } from '../core/kind.js';
 import { collectionUrl, withTarget } from '../core/object-names.js';
 import type { Scene } from '../core/scene.js';
+import { HostPaths } from '../../instances/devices/host-paths.js';
 import { InstanceImages } from './instance-images.js';
 import { startSteps } from './instance-steps.js';
 
@@ -58,7 +59,9 @@ export class NewInstances {
     if (!isElsewhere) await checks.runnable(type);
     await checks.raw(wanted);
     await rehearsal.transaction(async (tx) => {
-      admit(tx, checks, { project, name, type, nodeId, ...layered(own, expanded) }, { isElsewhere });
+      await HostPaths.during((paths) =>
+        admit(tx, checks, { project, name, type, nodeId, ...layered(own, expanded) }, { isElsewhere, paths }),
+      );
       const common = { name, type, nodeId, description, createdAt: clock.timestamp() };
       const architecture = architectureId(architectureName(architectures?.[0] ?? architectureOfNode(process.arch)));
       const place = { project: getProject(tx, project), profileProject: effectiveProject(tx, project, 'profiles') };

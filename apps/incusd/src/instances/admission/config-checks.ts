@@ -27,8 +27,8 @@ import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../../store.port.js';
 import { requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
-import { statSync } from '@incus/drivers/host/lanes/blocking.js';
 import { withCheckAsOwnKeys } from '../oci/health-check-keys.js';
+import type { HostPaths } from '../devices/host-paths.js';
 
 /** Instance keys that would have no effect. They are refused, because they promise a protection or a permission. */
 const UNSUPPORTED_KEYS: readonly RegExp[] = [/^security\.sev/, /^migration\.incremental\./];
@@ -66,6 +66,8 @@ export interface Known {
   readonly held?: DevicesMap;
   /** See {@link DeviceContext.outdated}. */
   readonly outdated?: DevicesMap;
+  /** Without it, the paths of disks are not looked at. */
+  readonly paths?: HostPaths;
   /** The devices are unchanged, so they are not validated. */
   readonly hasSameDevices?: boolean;
   /**
@@ -96,12 +98,12 @@ export class ConfigChecks {
   }
 
   /** @throws Fault */
-  profile(parts: Parts, project: string, { config: stored = {}, devices: existing = {}, held = {} }: Known = {}): void {
+  profile(parts: Parts, project: string, { config: stored = {}, devices: existing = {}, held = {}, paths }: Known = {}): void {
     validateInstanceConfig('', parts.config, { isExpanded: false, yamlError, stored });
     refuseUnsupported(changedValues(parts.config, stored));
     requireUsableMemory('', parts.config, stored);
     this.store.readNow((view) => requireReplicationKnown(view, stored, parts.config));
-    validateDevices(parts.devices, undefined, { ...this.context('', project), existing, stored: held });
+    validateDevices(parts.devices, undefined, { ...this.context('', project, paths), existing, stored: held });
     this.requireOvnBusKnown(project, parts.devices, existing);
     const request = { project, instance: undefined, devices: parts.devices, existing, held, isArriving: false };
     this.store.readNow((view) => validateByType(view, request));
@@ -130,7 +132,7 @@ export class ConfigChecks {
   private devices(type: InstanceType, given: Layers, project: string, known: Known): void {
     const { devices: existing = {}, held = {}, outdated = {}, hasSameDevices, isArriving = false } = known;
     if (hasSameDevices === true) return;
-    const context = { ...this.context(type, project), existing, stored: held, outdated, isArriving };
+    const context = { ...this.context(type, project, known.paths), existing, stored: held, outdated, isArriving };
     validateDevices(given.own.devices, given.expanded.devices, context);
     this.requireOvnBusKnown(project, given.expanded.devices, existing);
     const request = { project, instance: { name: given.name, type }, devices: given.expanded.devices, existing, held, isArriving };
@@ -166,7 +168,7 @@ export class ConfigChecks {
     if (error !== undefined) throw invalid(error);
   }
 
-  private context(instanceType: DeviceContext['instanceType'], project: string): DeviceContext {
+  private context(instanceType: DeviceContext['instanceType'], project: string, paths?: HostPaths): DeviceContext {
     return {
       instanceType,
       project: 'default',
@@ -176,7 +178,7 @@ export class ConfigChecks {
       hostDevices: this.settings.paths.hostDevices,
       findNetwork: (name) => this.network(project, name),
       aclsError: (list, network) => this.aclsError(project, list, network?.type),
-      isDirectory: (path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false,
+      isDirectory: (path) => paths?.isDirectory(path) ?? true,
     };
   }
 

@@ -8,6 +8,7 @@ import { type ArrivingName, requireVolumes } from '@incus/db/repositories/admiss
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import type { HostPaths } from '../devices/host-paths.js';
 import type { ConfigChecks } from './config-checks.js';
 import { refuseVolatile } from './guarded-volatile.js';
 
@@ -15,6 +16,7 @@ type Checks = Pick<ConfigChecks, 'instance' | 'change' | 'knownToMembers'>;
 
 /** Where the configuration of an instance comes from. */
 export interface Origin {
+  readonly paths: HostPaths;
   /** The instance before the change; undefined for a new one. */
   readonly before?: InstanceRecord;
   /** Values that are stored already, and are not validated again. Default: those of `before`. */
@@ -48,8 +50,8 @@ export interface Origin {
  *
  * @throws Fault
  */
-export function admit(view: View, checks: Checks, after: JudgedInstance, origin: Origin = {}): void {
-  const { before, together, isRestore = false } = origin;
+export function admit(view: View, checks: Checks, after: JudgedInstance, origin: Origin): void {
+  const { before, together, paths, isRestore = false } = origin;
   if (together === undefined) {
     refuseVolatile(getProject(view, after.project), after, origin.trusted ?? before?.config ?? {});
     requireInstanceAllowed(view, { before, after });
@@ -57,13 +59,22 @@ export function admit(view: View, checks: Checks, after: JudgedInstance, origin:
   }
   validate(checks, after, origin);
   if (together === undefined) requireVolumes(view, [{ before, after, isRestore }], origin.volumes);
-  admitDevices(view, { before, after, together, isRestore, isElsewhere: origin.isElsewhere === true, isEdit: origin.isEdit === true });
+  admitDevices(view, {
+    before,
+    after,
+    together,
+    paths,
+    isRestore,
+    isElsewhere: origin.isElsewhere === true,
+    isEdit: origin.isEdit === true,
+  });
 }
 
 function validate(checks: Checks, after: JudgedInstance, origin: Origin): void {
   const { before } = origin;
   const layers = { name: after.name, own: after, expanded: { config: after.expandedConfig, devices: after.expandedDevices } };
   const known = {
+    paths: origin.paths,
     config: origin.stored ?? before?.expandedConfig ?? {},
     devices: origin.knownDevices ?? before?.expandedDevices ?? {},
     held: before?.expandedDevices ?? {},

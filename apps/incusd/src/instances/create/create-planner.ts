@@ -18,6 +18,7 @@ import { PendingNames } from '../core/pending-names.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from './new-instance-planner.js';
 import { withImageKeys } from '../oci/image-keys.js';
+import { HostPaths } from '../devices/host-paths.js';
 
 /** Plans an instance that is created empty or from an image. */
 @Injectable()
@@ -50,7 +51,7 @@ export class CreatePlanner {
     const architecture = architectureName(
       post.architecture !== '' ? post.architecture : (image?.architecture ?? architectureOfNode(process.arch)),
     );
-    return this.store.read((view) => {
+    const planIn = (view: View, paths: HostPaths): NewInstancePlan => {
       const project = projectOf(view, caller.project);
       const { profileProject } = requireFreeName(view, project.name, name);
       const profileNames = post.profiles ?? image?.profiles ?? ['default'];
@@ -65,7 +66,7 @@ export class CreatePlanner {
         profiles: profileNames,
         expanded: expand(own, profiles),
       };
-      this.planner.admit(view, draft);
+      this.planner.admit(view, draft, { paths });
       const plan = this.planner.plan(view, draft, {
         ...Object.fromEntries(Object.entries(image?.properties ?? {}).map(([key, value]) => [`image.${key}`, value])),
         ...config,
@@ -76,7 +77,8 @@ export class CreatePlanner {
       });
       this.volumes.checkPool(plan.volume.pool);
       return plan;
-    });
+    };
+    return HostPaths.during((paths) => this.store.read((view) => planIn(view, paths)));
   }
 }
 

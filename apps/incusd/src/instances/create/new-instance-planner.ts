@@ -56,14 +56,14 @@ export class NewInstancePlanner {
   ) {}
 
   /** @returns The devices of a restore that need a change. @throws Fault if the configuration is invalid, or the project does not allow it */
-  admit(view: View, draft: Draft, origin?: Origin): OutdatedDevice[] {
+  admit(view: View, draft: Draft, origin: Origin): OutdatedDevice[] {
     const { project, name, type, expanded, isRestore = false } = draft;
     const judged = { project: project.name, name, type, nodeId: this.thisMember.id, ...layered(draft, expanded) };
     admit(view, this.checks, judged, { ...origin, isRestore });
-    if (origin?.before === undefined)
+    if (origin.before === undefined)
       requireNewPlacement(view, { project: project.name, name, expandedConfig: expanded.config }, this.thisMember.id);
-    const arrives = (name: string): boolean => origin?.volumes?.some((one) => namesVolume(expanded.devices[name] ?? {}, one)) === true;
-    return isRestore ? outdatedDevices(view, judged).filter((device) => !arrives(device.name)) : [];
+    const arrives = (name: string): boolean => origin.volumes?.some((one) => namesVolume(expanded.devices[name] ?? {}, one)) === true;
+    return isRestore ? outdatedDevices(view, judged, origin.paths).filter((device) => !arrives(device.name)) : [];
   }
 
   /**

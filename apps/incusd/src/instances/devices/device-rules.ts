@@ -9,6 +9,7 @@ import { faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
 import type { Caller } from '../../access/caller.js';
+import type { HostPaths } from './host-paths.js';
 
 /** The kinds that this daemon can attach. `none` only hides a device of a profile, so it needs no type. */
 export const supportedKinds = (instanceType: InstanceType): ReadonlySet<DeviceKind> =>
@@ -27,8 +28,8 @@ export function admitDevices(view: View, request: AdmissionRequest): void {
   for (const type of typesFor('admit')) type.admit?.(view, request);
 }
 
-export const outdatedDevices = (view: View, instance: JudgedInstance): OutdatedDevice[] =>
-  typesFor('outdated').flatMap((type) => type.outdated?.(view, instance) ?? []);
+export const outdatedDevices = (view: View, instance: JudgedInstance, paths?: HostPaths): OutdatedDevice[] =>
+  typesFor('outdated').flatMap((type) => type.outdated?.(view, instance, paths) ?? []);
 
 /** Tells the client of a restore which devices it has to correct. */
 export function reportOutdated({ warn }: Pick<Caller, 'warn'>, instance: string, devices: readonly OutdatedDevice[]): void {

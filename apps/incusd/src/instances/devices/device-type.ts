@@ -9,6 +9,7 @@ import type { Settings } from '../../config/settings.js';
 import type { NicAttachments } from '../../networks/nics/nic-attachments.service.js';
 import type { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { DependentSnapshots } from '../../storage/dependents/dependent-snapshots.js';
+import type { HostPaths } from './host-paths.js';
 
 /**
  * Everything that the daemon knows about one type of device. `registry.ts` lists the types.
@@ -26,8 +27,8 @@ export interface DeviceType {
   validate?(view: View, request: ValidationRequest): void;
   /** Checks against the host and other instances, after the project's restrictions and limits have passed. @throws Fault */
   admit?(view: View, request: AdmissionRequest): void;
-  /** The devices that name something that is gone or has changed. A restore accepts and reports them. */
-  outdated?(view: View, instance: JudgedInstance): OutdatedDevice[];
+  /** The devices that name something that is gone or has changed. A restore accepts and reports them. Without `paths`, the host is not asked. */
+  outdated?(view: View, instance: JudgedInstance, paths?: HostPaths): OutdatedDevice[];
   /** Refuses a start while a different instance uses something that a device needs exclusively. @throws Fault */
   checkStart?(view: View, instance: InstanceRecord, activity: InstanceActivity): void;
   /** The volatile keys that its devices need and `config` lacks. They are stored with the instance. */
@@ -56,9 +57,13 @@ export interface DeviceHandler {
   reserve?(instance: DeviceOwner, undo: Undo, before: DeviceOwner | undefined): Promise<void>;
   /** Repeats {@link reserve} for a committed instance, where there is nothing to undo. Runs before each start. */
   confirm?(instance: DeviceOwner): Promise<void>;
-  /** Adds its devices to a spec, for a start or a live update. The driver plugs and unplugs them. @throws Fault naming the device */
-  renderContainer?(spec: ContainerSpec, instance: InstanceRecord): ContainerSpec | Promise<ContainerSpec>;
-  renderVm?(spec: VmSpec, instance: InstanceRecord): VmSpec | Promise<VmSpec>;
+  /**
+   * Adds its devices to a spec, for a start or a live update. The driver plugs and unplugs them.
+   * @param applied For a live update: what the driver has now.
+   * @throws Fault naming the device
+   */
+  renderContainer?(spec: ContainerSpec, instance: InstanceRecord, applied?: ContainerSpec): ContainerSpec | Promise<ContainerSpec>;
+  renderVm?(spec: VmSpec, instance: InstanceRecord, applied?: VmSpec): VmSpec | Promise<VmSpec>;
   /**
    * Prepares content on the host, just before the driver gets the rendered spec.
    * @param running The instance before a live update. Undefined for a start.
@@ -106,6 +111,7 @@ export interface AdmissionRequest {
   /** Undefined for a new instance. */
   readonly before: InstanceRecord | undefined;
   readonly after: JudgedInstance;
+  readonly paths: HostPaths;
   /** The instance is, or will be, on a different member: this host says nothing about it. */
   readonly isElsewhere: boolean;
   /** It comes from a snapshot, an export or a backup. */

@@ -53,8 +53,10 @@ export class InstanceDevices {
   }
 
   /** @param bare A spec without devices. @throws Fault naming the device */
-  render(bare: InstanceSpec, instance: InstanceRecord): Promise<InstanceSpec> {
-    return bare.type === 'container' ? this.renderContainer(bare, instance) : this.renderVm(bare, instance);
+  render(bare: InstanceSpec, instance: InstanceRecord, applied?: InstanceSpec): Promise<InstanceSpec> {
+    return bare.type === 'container'
+      ? this.renderContainer(bare, instance, applied?.type === 'container' ? applied : undefined)
+      : this.renderVm(bare, instance, applied?.type === 'virtual-machine' ? applied : undefined);
   }
 
   /** @param running The instance before a live update. Undefined for a start. @throws Fault naming the device */
@@ -95,15 +97,15 @@ export class InstanceDevices {
     return combined(await Promise.all(this.inOrder('held').map(async (handler) => handler.held?.(instance).catch(skip))));
   }
 
-  private async renderContainer(bare: ContainerSpec, instance: InstanceRecord): Promise<ContainerSpec> {
+  private async renderContainer(bare: ContainerSpec, instance: InstanceRecord, applied?: ContainerSpec): Promise<ContainerSpec> {
     let spec = bare;
-    for (const handler of this.inOrder('renderContainer')) spec = (await handler.renderContainer?.(spec, instance)) ?? spec;
+    for (const handler of this.inOrder('renderContainer')) spec = (await handler.renderContainer?.(spec, instance, applied)) ?? spec;
     return spec;
   }
 
-  private async renderVm(bare: VmSpec, instance: InstanceRecord): Promise<VmSpec> {
+  private async renderVm(bare: VmSpec, instance: InstanceRecord, applied?: VmSpec): Promise<VmSpec> {
     let spec = bare;
-    for (const handler of this.inOrder('renderVm')) spec = (await handler.renderVm?.(spec, instance)) ?? spec;
+    for (const handler of this.inOrder('renderVm')) spec = (await handler.renderVm?.(spec, instance, applied)) ?? spec;
     return spec;
   }
 

@@ -5,7 +5,8 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { Store, View } from '@incus/db/store/store.js';
 import { backupConfigYaml } from '@incus/drivers/documents/backup-index.js';
 import { isMissing } from '@incus/drivers/host/files/if-present.js';
-import { open, rename, rm } from '@incus/drivers/host/lanes/files.js';
+import { rm } from '@incus/drivers/host/lanes/files.js';
+import { change, runStep } from '@incus/drivers/host/lanes/steps.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
@@ -79,13 +80,7 @@ export class DescriptionWriter {
 async function replaceFile(path: string, text: string): Promise<void> {
   const aside = `${path}.${randomBytes(6).toString('hex')}`;
   try {
-    const handle = await open(aside, 'wx', 0o400);
-    try {
-      await handle.writeFile(text);
-    } finally {
-      await handle.close();
-    }
-    await rename(aside, path);
+    await runStep(change.writeFile(aside, text, { flag: 'wx', mode: 0o400 }), change.rename(aside, path));
   } catch (error) {
     await rm(aside, { force: true });
     throw error;

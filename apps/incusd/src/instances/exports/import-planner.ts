@@ -32,6 +32,7 @@ import { DependentArchives, type ImportedDependent, withoutAbsentDependents } fr
 import { reportOutdated } from '../devices/device-rules.js';
 import { followReferences } from './export-references.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import { HostPaths } from '../devices/host-paths.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
@@ -71,7 +72,7 @@ export class ImportPlanner {
     const backup = withConfig(described, config);
     await this.checks.runnable(typeOf(backup));
     await this.checks.raw(backup.config.container, { isArriving: true });
-    return this.store.readNow((view) => this.planInstance(view, caller, backup, options));
+    return HostPaths.during((paths) => this.store.readNow((view) => this.planInstance(view, caller, backup, options, paths)));
   }
 
   /** The dependent volumes of a plan, from its archive. */
@@ -84,7 +85,7 @@ export class ImportPlanner {
     return dependents.map((one) => this.archives.filled(one, fillOf(one.device), signal));
   }
 
-  private planInstance(view: View, caller: Caller, given: DescribedBackup, options: ImportOptions): ImportPlan {
+  private planInstance(view: View, caller: Caller, given: DescribedBackup, options: ImportOptions, paths: HostPaths): ImportPlan {
     const memberId = this.mounts.memberId(view);
     const backup = followReferences(view, this.store.cluster, { project: caller.project, nodeId: memberId }, given);
     const name = options.name === '' ? backup.name : options.name;
@@ -118,6 +119,7 @@ export class ImportPlanner {
     demandReferences(view, caller, project.name, instance);
     const dependents = this.archives.plan(view, caller, backup, { ...instance, project: project.name });
     const origin = {
+      paths,
       isArriving: true,
       trusted: instance.config,
       snapshots: snapshots.length,
@@ -142,7 +144,7 @@ export class ImportPlanner {
       snapshots: snapshots.map(({ name, createdAt }) => ({ name, ...content(backup.config.volumeSnapshots.get(name), createdAt) })),
     };
     requireVolumeOptions(view, { ...plan.volume, config: volumeRows.volume.config });
-    reportOutdated(caller, name, outdated);
+    if (paths.isComplete) reportOutdated(caller, name, outdated);
     return { ...plan, backup, snapshots, volumeRows, dependents };
   }
 

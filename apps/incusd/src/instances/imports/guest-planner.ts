@@ -30,6 +30,7 @@ import { ConfigChecks } from '../admission/config-checks.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
 import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../create/new-instance-planner.js';
+import { HostPaths } from '../devices/host-paths.js';
 import type { GuestImportOptions } from './import-request.js';
 import { mapBootOrder, mapDisks, type MappedDisk } from './map-disks.js';
 import { mapNics } from './map-nics.js';
@@ -90,7 +91,7 @@ export class GuestPlanner {
       );
     await this.checks.raw({ config: options.overrides?.config ?? {}, devices: {} });
     for (const type of new Set(guests.map((guest) => guest.type))) await this.checks.runnable(type);
-    return this.store.read((view) => {
+    const planIn = (view: View, paths: HostPaths): GuestPlan[] => {
       const plans: GuestPlan[] = [];
       for (const [index, guest] of guests.entries())
         plans.push(
@@ -99,18 +100,20 @@ export class GuestPlanner {
             caller,
             { guest, name: names[index] ?? '', content: contents?.[index], earlier: plans, sourceNetworks: [...networks] },
             options,
+            paths,
           ),
         );
-      if (contents !== undefined) for (const plan of plans) this.pending.add(plan);
+      if (contents !== undefined && paths.isComplete) for (const plan of plans) this.pending.add(plan);
       return plans;
-    });
+    };
+    return HostPaths.during((paths) => this.store.read((view) => planIn(view, paths)));
   }
 
   release(plans: readonly GuestPlan[]): void {
     for (const plan of plans) this.pending.delete(plan);
   }
 
-  private planOne(view: View, caller: Caller, planned: Planned, options: GuestImportOptions): GuestPlan {
+  private planOne(view: View, caller: Caller, planned: Planned, options: GuestImportOptions, paths: HostPaths): GuestPlan {
     const { guest, name, content, earlier, sourceNetworks } = planned;
     const project = getProject(view, caller.project);
     const { profileProject } = requireFreeName(view, project.name, name);
@@ -161,7 +164,7 @@ export class GuestPlanner {
       profiles: PROFILES,
       expanded: expand(own, profiles),
     };
-    this.planner.admit(view, draft, { volumes: further.map(({ volume }) => volume) });
+    this.planner.admit(view, draft, { paths, volumes: further.map(({ volume }) => volume) });
     const config = { ...own.config, 'volatile.cloud-init.instance-id': randomUUID(), 'volatile.last_state.idmap': '[]' };
     const plan = this.planner.plan(view, draft, config, own.config['volatile.uuid'] ?? uuid);
     this.mounts.usable(plan.volume.pool);

@@ -23,6 +23,7 @@ import { restoredFrom, type RestorePlan } from '../snapshots/restore-planner.js'
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { withVolatile } from '../spec/volatile-keys.js';
 import type { RebuildPlan } from '../rebuild/rebuild-planner.js';
+import { HostPaths } from '../devices/host-paths.js';
 
 export type ReplacementPlan = Omit<RestorePlan, 'snapshot'> & Pick<RebuildPlan, 'volume' | 'ownerUid'>;
 
@@ -50,12 +51,14 @@ export class ReplacementPlanner {
     if (typeOf(backup) !== instance.type) throw invalid('The backup is of a different type of instance');
     await this.checks.raw({ config: overrides.config, devices: {} });
     await this.checks.raw(backup.config.container, { isArriving: true });
-    const restored = this.store.readNow((view) => this.admitted(view, caller, instance, backup, overrides));
+    const restored = await HostPaths.during((paths) =>
+      this.store.readNow((view) => this.admitted(view, caller, instance, backup, overrides, paths)),
+    );
     const volume = this.specs.volumeOf(instance);
     await this.foreign.check(volume, { action: 'replace' });
     return {
       ...{ instance, volume, restored: { ...restored, isRestore: true } },
-      outdated: this.store.readNow((view) => outdatedDevices(view, restored)),
+      outdated: await HostPaths.during((paths) => this.store.readNow((view) => outdatedDevices(view, restored, paths))),
       ownerUid: this.idMaps.rootUid(instance.type, restored.expandedConfig),
     };
   }
@@ -66,6 +69,7 @@ export class ReplacementPlanner {
     instance: InstanceRecord,
     given: DescribedBackup,
     overrides: ImportOverrides,
+    paths: HostPaths,
   ): InstanceRecord {
     const { type, name, profileContents: profiles } = instance;
     const backup = followReferences(view, this.store.cluster, instance, given);
@@ -91,7 +95,7 @@ export class ReplacementPlanner {
     if (Object.hasOwn(overrides.config, 'volatile.uuid.generation')) throw invalid('A restore sets volatile.uuid.generation itself');
     if (rootPool(restored.expandedDevices) !== pool) throw invalid('A restore in place cannot change the pool of the root disk');
     demandReferences(view, caller, instance.project, restored, instance);
-    admit(view, this.checks, restored, { before: instance, trusted: restored.config, isRestore: true, isArriving: true });
+    admit(view, this.checks, restored, { before: instance, paths, trusted: restored.config, isRestore: true, isArriving: true });
     const known = withoutOverrides({ config: restored.expandedConfig, devices: restored.expandedDevices }, overrides);
     const expanded = { config: restored.expandedConfig, devices: restored.expandedDevices };
     this.checks.instance(type, { own: restored, expanded, name }, instance.project, { ...known, outdated: known.devices });

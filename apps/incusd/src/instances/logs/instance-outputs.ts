@@ -34,20 +34,20 @@ export class InstanceOutputs {
   }
 
   /** @throws Fault `invalid` unless it is an application container */
-  read(instance: InstanceRecord, range: OutputRange): InstanceOutput {
+  async read(instance: InstanceRecord, range: OutputRange): Promise<InstanceOutput> {
     if (!isApplication(instance.config))
       throw invalid(
         `Instance ${quote(instance.name)} has no output log: it is not an application container. Use "incus console --show-log"`,
       );
     const driver = this.runtime.driver(instance.type);
-    const { text, end } = hasApplicationRecords(driver) ? driver.readOutput(driverRef(instance), range) : { text: '', end: 0 };
+    const { text, end } = hasApplicationRecords(driver) ? await driver.readOutput(driverRef(instance), range) : { text: '', end: 0 };
     return { text, cursor: String(end) };
   }
 
-  private rotate(): void {
+  private async rotate(): Promise<void> {
     for (const driver of this.runtime.allDrivers) {
       if (hasApplicationRecords(driver))
-        driver.rotateOutput((instance, error) => this.log.error({ err: error, instance }, 'could not rotate an output log'));
+        await driver.rotateOutput((instance, error) => this.log.error({ err: error, instance }, 'could not rotate an output log'));
     }
   }
 }

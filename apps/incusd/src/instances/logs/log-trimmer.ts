@@ -1,10 +1,9 @@
-import { join } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
+import { basename, dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { ifPresent, isMissing } from '@incus/drivers/host/files/if-present.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { OUTPUT_DIRECTORY } from '@incus/drivers/instance/lxc/output-log.js';
-import { readdirSync, statSync } from '@incus/drivers/host/lanes/blocking.js';
-import { open, readdir } from '@incus/drivers/host/lanes/files.js';
+import { isPresent, open, readdir, stat } from '@incus/drivers/host/lanes/files.js';
+import { run } from '@incus/drivers/host/programs/process.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -17,8 +16,10 @@ export const TRIM_NOTICE = '[incus: earlier lines were removed, at the limit for
 
 /** Keeps the end of a log that is too long. It stays the same file, because its writer has it open and appends. */
 async function trim(path: string): Promise<void> {
-  const stats = statSync(path, { throwIfNoEntry: false });
+  const stats = await ifPresent(stat(path));
   if (stats?.isFile() !== true || stats.size <= LOG_BYTES_MAX) return;
+  // The console log of an application container is a part of its output log, which has its own limits.
+  if (basename(path) === 'console.log' && (await isPresent(join(dirname(path), OUTPUT_DIRECTORY)))) return;
   const handle = await open(path, 'a+');
   try {
     const { buffer, bytesRead } = await handle.read({ buffer: Buffer.alloc(KEPT_BYTES), position: stats.size - KEPT_BYTES });
@@ -29,15 +30,8 @@ async function trim(path: string): Promise<void> {
   }
 }
 
-/** Synchronous, like the check of sizes: with hundreds of instances the thread pool took a fifth of an idle daemon's CPU time. */
-function namesIn(directory: string): string[] {
-  try {
-    return readdirSync(directory);
-  } catch (error) {
-    if (isMissing(error)) return [];
-    throw error;
-  }
-}
+/** One run of `find` costs less than several file calls for each of hundreds of instances. */
+const LONG_LOGS = ['-ignore_readdir_race', '-mindepth', '2', '-maxdepth', '2', '-name', '*.log', '-size', `+${LOG_BYTES_MAX}c`, '-print0'];
 
 /** A guest can make LXC, QEMU, their helpers and dnsmasq complain without end. This bounds their logs. */
 @Injectable()
@@ -62,21 +56,18 @@ export class LogTrimmer {
   }
 
   async trimAll(): Promise<void> {
-    const { logs, run } = this.settings.paths;
+    const { paths } = this.settings;
     await this.logs.removeOrphans();
-    await this.trimIn(logs, /^dnsmasq\..*\.log$/);
-    for (const entry of (await ifPresent(readdir(logs, { withFileTypes: true }))) ?? []) {
-      if (entry.isDirectory()) for (const parent of [logs, run]) await this.trimIn(join(parent, entry.name), /\.log$/);
-      await turn();
-    }
+    const entries = (await ifPresent(readdir(paths.logs, { withFileTypes: true }))) ?? [];
+    await this.trimEach(entries.filter(({ name }) => /^dnsmasq\..*\.log$/.test(name)).map(({ name }) => join(paths.logs, name)));
+    const folders = new Set(entries.filter((entry) => entry.isDirectory()).map(({ name }) => name));
+    if (folders.size === 0) return;
+    const { exitCode, stdout, stderr } = await run(['find', '-H', paths.logs, paths.run, ...LONG_LOGS]);
+    if (exitCode !== 0) this.log.warn({ stderr }, 'could not check the sizes of all logs');
+    await this.trimEach(stdout.split('\0').filter((path) => folders.has(basename(dirname(path)))));
   }
 
-  private async trimIn(folder: string, pattern: RegExp): Promise<void> {
-    const names = namesIn(folder);
-    for (const name of names) {
-      // The console log of an application container is a part of its output log, which has its own limits.
-      if (!pattern.test(name) || (name === 'console.log' && names.includes(OUTPUT_DIRECTORY))) continue;
-      await trim(join(folder, name)).catch((error: unknown) => this.log.error({ err: error, folder, name }, 'could not trim a log'));
-    }
+  private async trimEach(paths: readonly string[]): Promise<void> {
+    for (const path of paths) await trim(path).catch((error: unknown) => this.log.error({ err: error, path }, 'could not trim a log'));
   }
 }

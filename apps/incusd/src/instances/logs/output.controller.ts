@@ -17,7 +17,7 @@ export class OutputController {
   @Get()
   async get(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {
     const range = { after: countOf('after', query.get('after')), tail: countOf('tail', query.get('tail')) };
-    return sync(this.outputs.read(await this.instances.record(caller, name), range));
+    return sync(await this.outputs.read(await this.instances.record(caller, name), range));
   }
 }
 

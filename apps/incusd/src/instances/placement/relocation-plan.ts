@@ -21,6 +21,7 @@ import { refuseDependentDisks, withFurtherDisks } from '../../storage/core/depen
 import type { VolumeMovePlan } from '../../storage/volume-copies/volume-move-planner.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import type { HostPaths } from '../devices/host-paths.js';
 
 /** What a move changes about an instance. Undefined fields stay as they are. */
 export interface Changes {
@@ -63,6 +64,7 @@ export function planRelocation(
   from: InstanceVolume,
   changes: Changes & { readonly nodeId: number },
   checks: Pick<ConfigChecks, 'change' | 'instance' | 'knownToMembers'>,
+  paths: HostPaths,
 ): Relocation {
   const project = getProject(view, changes.project ?? instance.project);
   const name = changes.name ?? instance.name;
@@ -116,7 +118,7 @@ export function planRelocation(
   const following = origin.isElsewhere
     ? carried.map(([, disk]) => ({ pool: disk['pool'] ?? '', name: volumeNameOf(disk) }))
     : dependents.map(({ to }) => to);
-  admit(view, checks, { ...after, nodeId: changes.nodeId }, { ...origin, volumes: following });
+  admit(view, checks, { ...after, nodeId: changes.nodeId }, { ...origin, paths, volumes: following });
   const isScheduled = changes.isScheduled === true;
   requireMovePlacement(view, { before: instance, after, isScheduled }, changes.nodeId);
   const to = rootVolumeOf(after);

@@ -19,6 +19,7 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { admit, layered } from '../admission/instance-admission.js';
 import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
+import { HostPaths } from '../devices/host-paths.js';
 
 export interface RebuildPlan {
   readonly instance: InstanceRecord;
@@ -67,7 +68,9 @@ export class RebuildPlanner {
     const config = withImageKeys(rebuilt, instance.profileContents, imageKeys && this.checks.readableByMembers(imageKeys), kept);
     const own = withImageDefaults({ ...instance, config }, instance.profileContents, image);
     const after = { ...instance, ...layered(own, expand(own, instance.profileContents)) };
-    this.store.readNow((view) => admit(view, this.checks, after, { before: instance, trusted: after.config }));
+    await HostPaths.during((paths) =>
+      this.store.readNow((view) => admit(view, this.checks, after, { before: instance, paths, trusted: after.config })),
+    );
     await this.foreign.check(volume, { action: 'replace' });
     return { instance, after, volume, ownerUid };
   }

@@ -53,11 +53,11 @@ export class TrialRuns {
   async attempt(caller: Caller, instance: InstanceRecord, trial: Trial, signal: AbortSignal): Promise<void> {
     const updated = trial.applyTo(instance);
     if (!isApplication(updated.config)) return this.boot(caller, instance, trial, signal);
-    const after = Number(this.outputs.read(updated, { tail: 0 }).cursor);
+    const after = Number((await this.outputs.read(updated, { tail: 0 })).cursor);
     try {
       await this.boot(caller, instance, trial, signal);
     } catch (error) {
-      const { text } = this.outputs.read(updated, { after, tail: QUOTED_LINES });
+      const { text } = await this.outputs.read(updated, { after, tail: QUOTED_LINES });
       // The guest's text is shown on a terminal.
       trial.lastOutput = stripVTControlCharacters(text.slice(-QUOTED_LENGTH_MAX))
         .replace(/[^\P{Cc}\n\t]/gu, '')

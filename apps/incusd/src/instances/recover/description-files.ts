@@ -5,6 +5,7 @@ import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents/backup-index.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import { constants, open, stat } from '@incus/drivers/host/lanes/files.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { clock } from '../../clock.js';
 import type { UsablePool } from '../../storage/core/usable-pool.js';
 import { DESCRIPTION_FILE } from '../exports/description-writer.js';
@@ -23,6 +24,7 @@ export async function readDescription(directory: string): Promise<ReadConfig | u
     if (config === undefined) throw new Error('it has no instance information');
     return config;
   } catch (cause) {
+    if (isLaneFault(cause)) throw cause;
     const advice = `Repair its ${DESCRIPTION_FILE}, or remove the file to recover the instance without its configuration`;
     throw new Fault('internal', `Failed parsing backup file: ${messageOf(cause)}. ${advice}`, {}, { cause });
   }
@@ -40,7 +42,7 @@ async function readBounded(path: string): Promise<Buffer | undefined> {
   }
 }
 
-/** Reads the description stored in a snapshot. Never fails: an unreadable snapshot is still recovered, and is reported. */
+/** Reads the description stored in a snapshot. Fails only on a silent pool: an unreadable snapshot is still recovered, and is reported. */
 export async function inspectSnapshot({ driver, spec }: UsablePool, volume: VolumeRef, name: string): Promise<UnlistedSnapshot> {
   let createdAtMs = clock.nowMs();
   try {
@@ -50,6 +52,7 @@ export async function inspectSnapshot({ driver, spec }: UsablePool, volume: Volu
     if (own.birthtimeMs > 0 && own.birthtimeMs !== parent.birthtimeMs) createdAtMs = own.birthtimeMs;
     return { name, createdAt: new Date(createdAtMs).toISOString(), description: await readDescription(directory) };
   } catch (error) {
+    if (isLaneFault(error)) throw error;
     return { name, createdAt: new Date(createdAtMs).toISOString(), description: undefined, problem: messageOf(error) };
   }
 }

@@ -26,6 +26,7 @@ import { insertRecovered, type Recovered } from './recovered-rows.js';
 import { admit, layered } from '../admission/instance-admission.js';
 import { type Found, volumesOf, textOf, keyOf } from './found-volumes.js';
 import { adminKey } from '../../buckets/core/bucket-checks.js';
+import { HostPaths } from '../devices/host-paths.js';
 import { insertFoundBucket } from './found-buckets.js';
 
 /** Checks the volumes that a scan has found, and writes their rows. */
@@ -44,7 +45,10 @@ export class RecoveryWriter {
       for (const found of pool.volumes) {
         if (found.kind === 'bucket') continue;
         try {
-          const planned = found.kind === 'instance' ? [this.store.readNow((view) => this.plan(view, pool, found))] : [];
+          const planned =
+            found.kind === 'instance'
+              ? [await HostPaths.during((paths) => this.store.readNow((view) => this.plan(view, pool, found, paths)))]
+              : [];
           for (const { instance, found: described } of planned)
             for (const parts of [instance, ...described.config.snapshots]) this.checks.knownToMembers({ ...parts, type: instance.type });
           await pool.driver.volumes.admit(pool.spec, refOf({ type: 'custom', ...found }));
@@ -96,7 +100,7 @@ export class RecoveryWriter {
   }
 
   /** @throws Fault for an invalid configuration */
-  private plan(view: View, pool: ScannedPool, found: FoundInstance): Recovered {
+  private plan(view: View, pool: ScannedPool, found: FoundInstance, paths: HostPaths): Recovered {
     const { container } = found.config;
     const project = getProject(view, found.project);
     const profileProject = effectiveProject(view, project.name, 'profiles');
@@ -110,7 +114,7 @@ export class RecoveryWriter {
       view,
       this.checks,
       { ...judged, ...layered(own, expanded) },
-      { stored, knownDevices: expanded.devices, isArriving: true, together: [] },
+      { stored, paths, knownDevices: expanded.devices, isArriving: true, together: [] },
     );
     const instance: NewInstance = {
       ...{ ...judged, ...own, project, profileProject },

@@ -34,6 +34,7 @@ import { volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { outdatedDevices } from '../devices/device-rules.js';
 import type { OutdatedDevice } from '../devices/device-type.js';
 import { widerPolicy } from '@incus/api/values/keep-policy.js';
+import { HostPaths } from '../devices/host-paths.js';
 
 export interface RestoreRequest {
   /** The snapshot, with or without the instance's name in front. */
@@ -84,10 +85,10 @@ export class RestorePlanner {
       trusted: restored.config,
       isRestore: true,
     };
-    this.store.readNow((view) => admit(view, this.checks, restored, origin));
+    await HostPaths.during((paths) => this.store.readNow((view) => admit(view, this.checks, restored, { ...origin, paths })));
     await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
     await this.dependents.check(instance, snapshot);
-    const outdated = this.store.readNow((view) => outdatedDevices(view, restored));
+    const outdated = await HostPaths.during((paths) => this.store.readNow((view) => outdatedDevices(view, restored, paths)));
     return { instance, restored: { ...restored, isRestore: true }, outdated, snapshot: { ...snapshot, stateful } };
   }
 

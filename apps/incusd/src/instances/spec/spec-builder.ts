@@ -49,10 +49,11 @@ export class SpecBuilder {
    * The spec for a start or a live update, with all pools, networks and host paths resolved and checked.
    *
    * @param leaseEpoch For a start: the runtime's epoch, read before the check that this member owns the instance.
+   * @param applied For a live update: what the driver has now.
    * @throws Fault naming the device
    */
-  async complete(instance: InstanceRecord, leaseEpoch = ''): Promise<InstanceSpec> {
-    const spec = await this.devices.render(this.withServerSettings(this.withGuestApi(this.bare(instance))), instance);
+  async complete(instance: InstanceRecord, leaseEpoch = '', applied?: InstanceSpec): Promise<InstanceSpec> {
+    const spec = await this.devices.render(this.withServerSettings(this.withGuestApi(this.bare(instance))), instance, applied);
     return { ...spec, leaseEpoch: this.isLeased(instance) ? leaseEpoch : undefined };
   }
 

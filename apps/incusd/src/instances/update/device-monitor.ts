@@ -3,9 +3,12 @@ import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isFileEntry } from '@incus/drivers/host/devices/udev-files.js';
-import { isMissing } from '@incus/drivers/host/files/if-present.js';
-import { type FSWatcher, readdirSync, statSync, watch } from '@incus/drivers/host/lanes/blocking.js';
-import type { Stats } from '@incus/drivers/host/lanes/files.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
+import { type FSWatcher, watch } from '@incus/drivers/host/lanes/blocking.js';
+import { readdir, stat, type Stats } from '@incus/drivers/host/lanes/files.js';
+import { orLate } from '@incus/drivers/host/lanes/unless-late.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -22,6 +25,8 @@ interface Awaited {
 
 /** Events within this many milliseconds cause one check. */
 const SETTLE_MS = 20;
+/** For paths on other disks than the system's. A watch would be set by this thread, which must not wait for them. */
+const POLL_MS = 5_000;
 
 /**
  * Hotplugs device nodes of the host into running instances that have optional devices (`required=false`). An inotify event only triggers a
@@ -55,7 +60,7 @@ export class DeviceMonitor {
     this.stopWatching();
     this.checks.cancel();
     this.awaited.clear();
-    this.watchDirectories();
+    this.watchOnly(new Set());
   }
 
   private follow(id: number): void {
@@ -78,12 +83,14 @@ export class DeviceMonitor {
     if (concerned.length > 0) this.checks.after(SETTLE_MS);
   }
 
-  private look(): void {
-    this.watchDirectories();
+  private async look(): Promise<void> {
+    await this.watchDirectories();
     for (const [id, awaited] of this.awaited) {
-      const now = awaited.paths.map(identityOf).join();
-      if (now === awaited.seen) continue;
-      awaited.seen = now;
+      const identities = await Promise.all(awaited.paths.map((path) => orLate(path, identityOf)));
+      const isLate = identities.includes('late');
+      if (isLate) this.checks.after(POLL_MS);
+      if (isLate || identities.join() === awaited.seen || this.awaited.get(id) !== awaited) continue;
+      awaited.seen = identities.join();
       this.runtime
         .exclusive(id, 'update', () => this.live.refresh(id))
         .catch((error: unknown) => this.log.error({ err: error, instance: id }, 'could not apply device changes of the host'));
@@ -91,20 +98,26 @@ export class DeviceMonitor {
   }
 
   /** Repeats until no new directory has appeared between finding a directory and watching it. */
-  private watchDirectories(): void {
-    for (let settled = false; !settled; ) {
-      settled = true;
-      const wanted = new Set([...this.awaited.values()].flatMap(({ paths }) => paths.map(nearestDirectory)));
-      for (const [directory, watcher] of this.watchers) {
-        if (wanted.has(directory)) continue;
-        watcher.close();
-        this.watchers.delete(directory);
-      }
-      for (const directory of wanted) {
-        if (this.watchers.has(directory)) continue;
-        if (this.watchDirectory(directory)) settled = false;
-      }
+  private async watchDirectories(): Promise<void> {
+    for (;;) {
+      const paths = new Set([...this.awaited.values()].flatMap((awaited) => awaited.paths));
+      const found = await Promise.all([...paths].map((path) => orLate(path, watchedDirectory)));
+      // The monitor may have been stopped meanwhile.
+      if (this.awaited.size === 0) return void this.watchOnly(new Set());
+      const directories = found.flatMap((directory) => (directory === undefined || directory === 'late' ? [] : [directory]));
+      if (directories.length < found.length) this.checks.after(POLL_MS);
+      if (!this.watchOnly(new Set(directories))) return;
     }
+  }
+
+  /** @returns Whether a watch has begun */
+  private watchOnly(wanted: ReadonlySet<string>): boolean {
+    for (const [directory, watcher] of this.watchers) {
+      if (wanted.has(directory)) continue;
+      watcher.close();
+      this.watchers.delete(directory);
+    }
+    return [...wanted].filter((directory) => !this.watchers.has(directory) && this.watchDirectory(directory)).length > 0;
   }
 
   private watchDirectory(directory: string): boolean {
@@ -127,33 +140,24 @@ export class DeviceMonitor {
 /** Whether a path is udev's entry for a device node. Its directory also lists devices without nodes, such as network interfaces. */
 const isEntryOf = (folder: string, path: string): boolean => folder === `${dirname(path)}/` && isFileEntry(basename(path));
 
-function identityOf(path: string): string {
-  if (path.endsWith('/')) return entriesOf(path).filter(isFileEntry).join();
-  const found = lookAt(path);
+async function identityOf(path: string): Promise<string> {
+  // A host without udev lacks that directory.
+  if (path.endsWith('/')) return ((await ifPresent(readdir(path))) ?? []).filter(isFileEntry).join();
+  const found = await lookAt(path);
   return found === undefined ? '' : `${found.mode}:${found.rdev}`;
 }
 
 /** Users choose these paths, so one may be too long or a link loop. It is not watched then; the start of the instance reports the error. */
-function lookAt(path: string): Stats | undefined {
-  try {
-    return statSync(path, { throwIfNoEntry: false });
-  } catch {
+const lookAt = (path: string): Promise<Stats | undefined> =>
+  stat(path).catch((error: unknown) => {
+    if (isLaneFault(error)) throw error;
     return undefined;
-  }
-}
+  });
 
-/** Empty on a host without udev. */
-function entriesOf(folder: string): string[] {
-  try {
-    return readdirSync(folder);
-  } catch (error) {
-    if (isMissing(error)) return [];
-    throw error;
-  }
-}
-
-function nearestDirectory(path: string): string {
+/** The nearest existing ancestor. Undefined if it has to be polled. */
+async function watchedDirectory(path: string): Promise<string | undefined> {
   let directory = path.endsWith('/') ? path.slice(0, -1) : dirname(path);
-  while (directory !== '/' && lookAt(directory)?.isDirectory() !== true) directory = dirname(directory);
-  return directory;
+  while (directory !== dirname(directory) && (await lookAt(directory))?.isDirectory() !== true) directory = dirname(directory);
+  const lane = await lanes.of(directory);
+  return lane === undefined || lane.kind === 'system' ? directory : undefined;
 }

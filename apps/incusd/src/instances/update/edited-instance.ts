@@ -6,7 +6,7 @@ import { getProfileDefinition } from '@incus/db/repositories/projects/profiles.r
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { ConfigChecks } from '../admission/config-checks.js';
-import { admit } from '../admission/instance-admission.js';
+import { admit, type Origin } from '../admission/instance-admission.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { withOwnIdentity } from '../core/own-identity.js';
 import { refuseDuplicates } from '../core/requested-profiles.js';
@@ -18,7 +18,7 @@ export function editedInstance(
   checks: ConfigChecks,
   current: InstanceRecord,
   put: InstancePut,
-  { isElsewhere = false } = {},
+  origin: Pick<Origin, 'paths' | 'isElsewhere'>,
 ): InstanceRecord {
   const profileProject = effectiveProject(view, current.project, 'profiles');
   refuseDuplicates(put.profiles);
@@ -37,7 +37,7 @@ export function editedInstance(
     expandedConfig: expanded.config,
     expandedDevices: expanded.devices,
   };
-  admit(view, checks, next, { before: current, isEdit: true, isElsewhere });
+  admit(view, checks, next, { ...origin, before: current, isEdit: true });
   checkRootDisk(current, expanded.devices);
   return next;
 }

@@ -21,6 +21,7 @@ import { isNicAddressesKey } from '../devices/nic/nic-volatile.js';
 import { Balloons } from '../guest/balloons.js';
 import { GuestEvents } from '../guest/guest-events.js';
 import { configChanges, READY_KEY, withCloudInitId, withVolatile } from '../spec/volatile-keys.js';
+import { HostPaths } from '../devices/host-paths.js';
 import { editedInstance } from './edited-instance.js';
 import { instanceById } from './instance-by-id.js';
 import { LiveUpdate } from './live-update.service.js';
@@ -39,7 +40,7 @@ export class InstanceUpdateService {
 
   /** Call before the operation is created. @throws Fault for a change that would be refused */
   async check(current: InstanceRecord, put: InstancePut): Promise<void> {
-    await this.store.read((view) => editedInstance(view, this.checks, current, put));
+    await HostPaths.during((paths) => this.store.read((view) => editedInstance(view, this.checks, current, put, { paths })));
     await this.checks.raw(put, { config: current.expandedConfig, devices: current.expandedDevices });
   }
 
@@ -55,12 +56,14 @@ export class InstanceUpdateService {
   ): Promise<void> {
     const { id } = await this.store.read((view) => getInstance(view, caller.project, name));
     const apply = async (): Promise<void> => {
-      const { before, after } = await this.store.read((view) => {
-        const current = instanceById(view, id);
-        const put = change(current);
-        demandReferences(view, caller, current.project, put, current);
-        return { before: current, after: editedInstance(view, this.checks, current, put) };
-      });
+      const { before, after } = await HostPaths.during((paths) =>
+        this.store.read((view) => {
+          const current = instanceById(view, id);
+          const put = change(current);
+          demandReferences(view, caller, current.project, put, current);
+          return { before: current, after: editedInstance(view, this.checks, current, put, { paths }) };
+        }),
+      );
       await this.checks.raw(after, { config: before.expandedConfig, devices: before.expandedDevices });
       const complete = withCloudInitId(before, await this.withDeviceKeys(before, after));
       const event = eventOf(caller, 'instance-updated', before);

@@ -66,7 +66,7 @@ export class LiveUpdate {
       const { sharesKernel } = INSTANCE_TYPES[after.type];
       if (!keepsSize && sharesKernel) await this.resizeRoot(before, after, undo);
       if (handle !== undefined && old !== undefined) {
-        const next = await this.specs.complete(after);
+        const next = await this.specs.complete(after, '', old);
         await this.devices.prepare(next, after, before);
         const update = async (from: InstanceSpec, to: InstanceSpec): Promise<void> => {
           await this.runtime.driver(before.type).update(from, to, handle);

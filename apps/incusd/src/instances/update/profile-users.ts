@@ -20,6 +20,8 @@ import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
 import { DiskSizes } from '../guest/disk-sizes.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
+import { HostPaths } from '../devices/host-paths.js';
 
 /** Whether the root disk would move to a different pool, or disappear. Several root disks are refused elsewhere. */
 function isElsewhere(before: DevicesMap, after: DevicesMap): boolean {
@@ -71,13 +73,20 @@ export class InstanceProfileUsers implements ProfileUsers {
         throw new Fault('internal', "At least one instance relies on this profile's root disk device");
       try {
         const origin = { before, together, isElsewhere: before.nodeId !== this.thisMember.id };
-        this.store.readNow((view) => {
-          admit(view, this.checks, after, origin);
-          refuseShrinking(view, before, after);
-        });
+        await HostPaths.during((paths) =>
+          this.store.readNow((view) => {
+            admit(view, this.checks, after, { ...origin, paths });
+            refuseShrinking(view, before, after);
+          }),
+        );
         await this.sizes.requireRootResizable(before, after);
       } catch (error) {
-        throw new Fault('invalid', `Failed to update profile: instance "${after.name}": ${messageOf(error)}`, {}, { cause: error });
+        throw new Fault(
+          isLaneFault(error) ? 'unavailable' : 'invalid',
+          `Failed to update profile: instance "${after.name}": ${messageOf(error)}`,
+          {},
+          { cause: error },
+        );
       }
     }
     await commit();

@@ -16,9 +16,9 @@ export interface Output {
 
 /** Ability to tell what the command of an application container wrote, and how it ended. */
 export interface ApplicationRecords {
-  readOutput(ref: InstanceRef, range: OutputRange): Output;
+  readOutput(ref: InstanceRef, range: OutputRange): Promise<Output>;
   /** Call every few seconds: it keeps full files of the output before they are overwritten. */
-  rotateOutput(onFailure: (key: string, error: unknown) => void): void;
+  rotateOutput(onFailure: (key: string, error: unknown) => void): Promise<void>;
   /** Of a container that has ended and is not released yet. Undefined if it is unknown, as after a crash of the host. */
   exitStatus(ref: InstanceRef): Promise<number | undefined>;
 }

@@ -37,6 +37,8 @@ export interface InstanceFigures {
     readonly freeBytes: number;
     readonly availableBytes: number;
   }[];
+  /** The mount points that are missing in `filesystems`, because their disk does not answer. */
+  readonly silentMounts?: readonly string[];
   readonly networks: readonly NetworkFigures[];
   readonly processes: number;
   /** Seconds since the Unix epoch: the instance's start, and its clock. Older agents of VMs report neither. */

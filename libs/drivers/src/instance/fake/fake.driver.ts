@@ -15,7 +15,8 @@ import { fakeDiskViews } from './fake-disk-views.js';
 import { fakeUsage } from './fake-usage.js';
 import { MemoryTree } from '../../sftp/memory-tree.js';
 import { MemorySftpServer } from '../../sftp/sftp-server.js';
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { readFileSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { appendFile } from '../../host/lanes/files.js';
 import { StandIns } from './stand-ins.js';
 
 /** A method that a test can make fail or take long. */
@@ -304,21 +305,28 @@ export class FakeDriver implements InstanceDriver, Measuring, UsageReader, Guest
     const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
     const killed = new AbortController();
     const output = request.terminal === undefined ? stderr : stdout;
-    for (const path of request.output === undefined ? [] : [request.output.stdout, request.output.stderr]) appendFileSync(path, '');
+    for (const path of request.output === undefined ? [] : [request.output.stdout, request.output.stderr]) await appendFile(path, '');
+    let recorded = Promise.resolve();
+    const record = (path: string, text: string | Uint8Array): void => {
+      recorded = recorded.then(() => appendFile(path, text));
+      // The end of the command reports the error.
+      recorded.catch(() => killed.abort(SIGKILL));
+    };
     const running = runCommand(request.command, {
       ...{ environment: request.environment, cwd: request.cwd, user: request.user, group: request.group },
       readFile: (path) => this.tree(spec.key).openFile(path, { create: false, exclusive: false, truncate: false }).content,
       input: () => collect(stdin),
-      write: (text) => (request.output === undefined ? void stdout.write(text) : appendFileSync(request.output.stdout, text)),
-      complain: (text) => (request.output === undefined ? void output.write(text) : appendFileSync(request.output.stderr, text)),
+      write: (text) => (request.output === undefined ? void stdout.write(text) : record(request.output.stdout, text)),
+      complain: (text) => (request.output === undefined ? void output.write(text) : record(request.output.stderr, text)),
       sleep: (ms) => sleep(ms, killed.signal),
     });
     const ended = new Promise<number>((resolve) => {
       killed.signal.addEventListener('abort', () => resolve(128 + Number(killed.signal.reason)), { once: true });
       running.then(resolve, () => resolve(1));
     });
-    const exited = ended.then((code) => {
+    const exited = ended.then(async (code) => {
       for (const stream of [stdout, stderr]) stream.end();
+      await recorded;
       return code;
     });
     return {

@@ -5,12 +5,13 @@ import { hostTimes, type InstanceFigures, type MeasuredInstance } from '../capab
 import { PhysicalDevices, type UsageReading } from '../../host/usage/usage-counters.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { HostFacts } from './lxc-host.js';
-import { figuresOf, filesystemsOf, measuredFiles, readHostFigures } from './lxc-figures.js';
+import { figuresOf, measuredFiles, readHostFigures } from './lxc-figures.js';
 import { cpuState, figureFiles, memoryState, networkState, processCount, startedAt } from './lxc-state.js';
 import { cgroupUsage, containerTraffic } from './lxc-usage.js';
 import { hasOtherEnd } from '../nics/nic-traffic.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import type { RunningContainers } from './running-containers.js';
+import { FilesystemFigures } from './filesystem-figures.js';
 
 /** Reads the state, the metrics and the usage counters of running containers. */
 export class ContainerMeter {
@@ -44,6 +45,7 @@ export class ContainerMeter {
   async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
     const { cgroups, memoryBytes, onlineCpus, bootedAtMs } = this.host();
     const host = await readHostFigures(memoryBytes, onlineCpus.length);
+    const filesystems = new FilesystemFigures();
     const measured = await Promise.all(
       instances.map(async (instance): Promise<[number, InstanceFigures] | undefined> => {
         const container = await this.running.find(instance.spec);
@@ -54,7 +56,7 @@ export class ContainerMeter {
         const contents = new Map([...paths.keys()].map((file, index) => [file, look.files[index]?.trim()]));
         const figures = figuresOf((file) => contents.get(file), look.interfaces, host);
         const times = hostTimes(startedAt(container.record.init.startTicks, bootedAtMs));
-        return [instance.spec.id, { ...figures, ...times, filesystems: await filesystemsOf(instance, host) }];
+        return [instance.spec.id, { ...figures, ...times, ...(await filesystems.of(instance)) }];
       }),
     );
     return new Map(measured.filter((entry) => entry !== undefined));

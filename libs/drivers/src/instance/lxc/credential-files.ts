@@ -6,8 +6,9 @@ import { bindReadOnly, unmountFileSystem } from '../../host/disks/mount.js';
 import { rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
-import { chownSync, lstatSync, mkdirSync, readdirSync, rmdirSync } from '../../host/lanes/blocking.js';
-import { constants, open, rename, rm } from '../../host/lanes/files.js';
+import { constants, lstat, open, readdir, rename, rm, rmdir } from '../../host/lanes/files.js';
+import { change, runStep } from '../../host/lanes/steps.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 /** Where Incus has them. Init finds the path in `CREDENTIALS_DIRECTORY`. */
 export const CREDENTIALS_DIRECTORY = '/dev/.incus-systemd-credentials';
@@ -34,18 +35,20 @@ export class CredentialFiles {
    */
   async mountedFor(spec: ContainerSpec, start: (mount: MountSpec) => Promise<void>): Promise<void> {
     const { uid, gid } = rootOf(spec.idmap);
-    await this.remove();
-    mkdirSync(this.staged, { recursive: true, mode: 0o711 });
-    mkdirSync(this.directory, { mode: 0o100 });
-    chownSync(this.directory, uid, gid);
-    await this.write(spec, { uid, gid });
+    await runStep(
+      change.rm(this.directory, { recursive: true, force: true }),
+      change.mkdir(this.staged, { recursive: true, mode: 0o711 }),
+      change.mkdir(this.directory, { mode: 0o100 }),
+      change.chown(this.directory, uid, gid),
+    );
+    if (instanceCredentials(spec.config).length > 0) await this.write(spec, { uid, gid });
     await bindReadOnly(this.directory, this.staged);
     try {
       const flags = { readonly: true, recursive: false, isFile: false, idmapped: false, options: [] };
       await start({ device: 'credentials', source: this.staged, target: CREDENTIALS_DIRECTORY, ...flags });
     } finally {
       await unmountFileSystem(this.staged);
-      rmdirSync(this.staged);
+      await rmdir(this.staged);
     }
   }
 
@@ -53,7 +56,7 @@ export class CredentialFiles {
   async follow(before: ContainerSpec, after: ContainerSpec, undo: Undo): Promise<void> {
     if (isDeepStrictEqual(instanceCredentials(before.config), instanceCredentials(after.config))) return;
     // The ID map of `after` may be that of the next start.
-    const owner = lstatSync(this.directory, { throwIfNoEntry: false });
+    const owner = await ifPresent(lstat(this.directory));
     if (owner === undefined) return;
     undo.add('restore credentials', () => this.write(before, owner));
     await this.write(after, owner);
@@ -61,7 +64,7 @@ export class CredentialFiles {
 
   /** Safe to repeat. */
   async remove(): Promise<void> {
-    if (lstatSync(this.directory, { throwIfNoEntry: false }) !== undefined) await rm(this.directory, { recursive: true, force: true });
+    await rm(this.directory, { recursive: true, force: true });
   }
 
   /** A reader sees the old or the new content of each file. */
@@ -80,6 +83,6 @@ export class CredentialFiles {
       await rename(next, join(this.directory, name));
     }
     const wanted = new Set(credentials.map(({ name }) => name));
-    for (const name of readdirSync(this.directory)) if (!wanted.has(name)) await rm(join(this.directory, name));
+    for (const name of await readdir(this.directory)) if (!wanted.has(name)) await rm(join(this.directory, name));
   }
 }

@@ -9,6 +9,7 @@ import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { Subdirectory } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';
 import { realpath, stat } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 import { isInDev } from './device-access.js';
 import type { LxcPaths } from './lxc-start.js';
 import { openCreating } from './volume-directories.js';
@@ -41,6 +42,7 @@ async function createSource(sidecarPath: string, { idmap }: Container, mount: Mo
   const isShifted = mount.idmapped || (mayShift && (await withoutIdmappedMounts(sidecarPath, parent)) === undefined);
   const ownership = { ...rootOf(isShifted ? [] : idmap), mode: 0o755 };
   const directory = await openCreating(parent, relative(parent, source), ownership).catch((error: NodeJS.ErrnoException) => {
+    if (isLaneFault(error)) throw error;
     const isBlocked = error.code === 'ENOTDIR' || error.code === 'ELOOP';
     throw new Error(`Cannot create "${source}": ${isBlocked ? 'its path has a symbolic link or a file in it' : error.message}`, {
       cause: error,

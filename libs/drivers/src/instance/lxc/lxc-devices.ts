@@ -10,7 +10,7 @@ import { adjustHostSide, placingLines, runHostCommands } from '../nics/host-inte
 import type { NicHostSide } from '../nics/nic-host-side.js';
 import type { MadeSources } from './made-sources.js';
 import { innerLines } from '../nics/routed-addresses.js';
-import { mountTargetAsync } from './mount-target.js';
+import { mountTarget } from './mount-target.js';
 import type { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
 import { ignoreRouters } from '../../host/network/forwarding.js';
@@ -115,7 +115,7 @@ export class LiveDevices {
 
   /** The container may change a link concurrently. The mount is made with the container's own rights, so it gains nothing by that. */
   private target(mount: MountSpec): Promise<string> {
-    return mountTargetAsync(`/proc/${this.init.pid}/root`, mount);
+    return mountTarget(`/proc/${this.init.pid}/root`, mount);
   }
 
   /** The inner end is created inside at once, so its name and address never show on the host. */

@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import type { MeasuredInstance } from '../capabilities/measuring.js';
-import { figuresOf, filesystemsOf, readHostFigures } from './lxc-figures.js';
+import { figuresOf } from './lxc-figures.js';
+import { FilesystemFigures } from './filesystem-figures.js';
 
 const host = {
   devices: new Map([
@@ -11,7 +12,6 @@ const host = {
     ['259:0', 'nvme0n1'],
     ['7:1', 'loop1'],
   ]),
-  mounts: new Map(),
   memoryBytes: 1000,
   cpus: 4,
 };
@@ -90,9 +90,8 @@ test('metrics are read from cgroup 2 files', () => {
 test('file systems are reported by mount point, except a root that only shares its pool', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'incus-ts-figures-'));
   try {
-    const real = await readHostFigures(1, 1);
     const of = (filesystems: MeasuredInstance['filesystems']): Promise<readonly object[]> =>
-      filesystemsOf({ filesystems } as MeasuredInstance, real);
+      new FilesystemFigures().of({ filesystems }).then((found) => found.filesystems);
     expect(await of([{ source: folder, mountpoint: '/' }])).toEqual([]);
     expect(await of([{ source: join(folder, 'gone'), mountpoint: '/data' }])).toEqual([]);
     expect(await of([{ source: '/proc', mountpoint: '/data' }])).toMatchObject([{ type: 'proc', mountpoint: '/data' }]);

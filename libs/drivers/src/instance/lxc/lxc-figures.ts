@@ -1,9 +1,7 @@
-import { dirname } from 'node:path';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { controllerDir, type CgroupLayout, type ContainerGroups } from '../../host/kernel/cgroup.js';
-import { type MountEntry, parseMountinfo } from '../../host/disks/mount.js';
-import type { InstanceFigures, MeasuredInstance, NetworkFigures } from '../capabilities/measuring.js';
-import { readFile, statfs } from '../../host/lanes/files.js';
+import type { InstanceFigures, NetworkFigures } from '../capabilities/measuring.js';
+import { readFile } from '../../host/lanes/files.js';
 import { type Figures, memoryState, processCount } from './lxc-state.js';
 import type { AgentInterface } from './sidecar-agent.js';
 
@@ -11,20 +9,18 @@ import type { AgentInterface } from './sidecar-agent.js';
 export interface HostFigures {
   /** Names of block devices by `major:minor`. */
   readonly devices: ReadonlyMap<string, string>;
-  /** By mount point; of several there, the last. */
-  readonly mounts: ReadonlyMap<string, MountEntry>;
   readonly memoryBytes: number;
   readonly cpus: number;
 }
 
 export async function readHostFigures(memoryBytes: number, cpus: number): Promise<HostFigures> {
-  const [partitions, mountinfo] = await Promise.all([readFile('/proc/partitions', 'utf8'), readFile('/proc/self/mountinfo', 'latin1')]);
+  const partitions = await readFile('/proc/partitions', 'utf8');
   const devices = new Map<string, string>();
   for (const line of partitions.split('\n')) {
     const [major, minor, , name] = line.trim().split(/\s+/);
     if (name !== undefined && major !== 'major') devices.set(`${major ?? ''}:${minor ?? ''}`, name);
   }
-  return { devices, mounts: new Map(parseMountinfo(mountinfo).map((mount) => [mount.mountPoint, mount])), memoryBytes, cpus };
+  return { devices, memoryBytes, cpus };
 }
 
 /** The files that the metrics come from. A controller has one of the two sets. */
@@ -183,39 +179,4 @@ function network(device: string, { received, sent }: AgentInterface): NetworkFig
   const [receivedBytes, receivedPackets, receivedErrors, receivedDropped] = received;
   const [sentBytes, sentPackets, sentErrors, sentDropped] = sent;
   return { device, receivedBytes, receivedPackets, receivedErrors, receivedDropped, sentBytes, sentPackets, sentErrors, sentDropped };
-}
-
-/** The root file system counts only where it has a size of its own: otherwise its figures would be the whole pool's. */
-export async function filesystemsOf(instance: MeasuredInstance, host: HostFigures): Promise<InstanceFigures['filesystems']> {
-  const all = await Promise.all(
-    instance.filesystems.map(async ({ source, mountpoint }) => {
-      const mount = mountOf(source, host.mounts);
-      // btrfs gives the figures of the whole pool for a subvolume, also for one with a quota.
-      if (mountpoint === '/' && mount?.type === 'btrfs' && mount.mountPoint !== source) return [];
-      try {
-        const own = await statfs(source);
-        if (mountpoint === '/') {
-          const around = await statfs(dirname(source));
-          // What is free may have changed between the two.
-          if (own.type === around.type && own.blocks === around.blocks) return [];
-        }
-        const figures = {
-          sizeBytes: own.blocks * own.bsize,
-          freeBytes: own.bfree * own.bsize,
-          availableBytes: own.bavail * own.bsize,
-        };
-        return [{ device: mount?.source ?? '', type: mount?.type ?? '', mountpoint, ...figures }];
-      } catch (error) {
-        // The file system was unmounted or removed, so there is nothing to report.
-        if (['ENOENT', 'ENOTDIR', 'EACCES', 'ESTALE'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
-        throw error;
-      }
-    }),
-  );
-  return all.flat();
-}
-
-/** The nearest mount above the path. */
-function mountOf(path: string, mounts: HostFigures['mounts']): MountEntry | undefined {
-  return mounts.get(path) ?? (dirname(path) === path ? undefined : mountOf(dirname(path), mounts));
 }

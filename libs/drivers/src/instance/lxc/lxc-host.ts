@@ -7,6 +7,7 @@ import { type NumaNodes, readNumaNodes } from '../../host/resources/numa-nodes.j
 import { run } from '../../host/programs/process.js';
 import { readFileSync } from '../../host/lanes/blocking.js';
 import { readdir, readFile, stat } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 import { SHOWN_PATHS, type Lxcfs, type LxcHost } from './lxc-config.js';
 
 /** Facts about this host that do not change while the daemon runs. */
@@ -33,7 +34,8 @@ export async function lookAtHost(): Promise<HostFacts> {
   return {
     cgroups: await detectCgroups(),
     shownPaths: new Map(shown.filter((entry) => entry !== undefined)),
-    lxcfs: await findLxcfs(),
+    // Each start looks for it.
+    lxcfs: undefined,
     binfmtNamespaced: kernelAtLeast(release(), 6, 7),
     memoryBytes: totalmem(),
     onlineCpus: parseNumberRanges((await readFile('/sys/devices/system/cpu/online', 'utf8')).trim()),
@@ -46,7 +48,10 @@ export async function lookAtHost(): Promise<HostFacts> {
 export async function findLxcfs(mountPoints: readonly string[] = LXCFS_MOUNTS): Promise<Lxcfs | undefined> {
   for (const mountPoint of mountPoints) {
     // A best-effort probe: a dead lxcfs answers ENOTCONN, and containers start without it.
-    const files = await readdir(`${mountPoint}/proc`).catch(() => undefined);
+    const files = await readdir(`${mountPoint}/proc`).catch((error: unknown) => {
+      if (isLaneFault(error)) throw error;
+      return undefined;
+    });
     if (files === undefined) continue;
     const cpu = 'sys/devices/system/cpu';
     const cpuFiles = (await ifPresent(readdir(`${mountPoint}/${cpu}`))) ?? [];

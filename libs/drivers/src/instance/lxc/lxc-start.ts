@@ -1,12 +1,11 @@
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { ifPresent } from '../../host/files/if-present.js';
 import { run } from '../../host/programs/process.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { startCommands } from '../nics/host-interface.js';
 import { requireLease } from '../lease/member-lease.js';
-import { mkdirSync, readdirSync, writeFileSync } from '../../host/lanes/blocking.js';
-import { chmod, rename, rm, stat, writeFile } from '../../host/lanes/files.js';
+import { chmod, rm, stat, writeFile } from '../../host/lanes/files.js';
+import { change, runStep, tolerating } from '../../host/lanes/steps.js';
 import { BPFFS_ERRORS, renderLxcConfig, type LxcFiles } from './lxc-config.js';
 import { type HostFacts, lackOfInterception } from './lxc-host.js';
 import { interceptionPolicy, interceptionRules } from './interception.js';
@@ -109,7 +108,6 @@ async function tryToStart(
   spec: ContainerSpec,
   cpuset: string | undefined,
 ): Promise<FailedStart | undefined> {
-  if (spec.leaseEpoch !== undefined) requireLease(paths.runDir, spec.leaseEpoch);
   const files = await prepareFiles(paths, facts, spec);
   const limits = [...cgroupSettings(spec.config, facts), ...throttleSettings(new Map(), await diskThrottles(spec), facts)];
   const commands = new Map<string, readonly string[]>();
@@ -119,11 +117,13 @@ async function tryToStart(
   const networkCommand =
     application === undefined || spec.sharedNetwork !== undefined ? undefined : dhcpCommand(paths.sidecarPath, application, spec);
   if (application !== undefined && networkCommand !== undefined) await saveDhcpCommand(application, networkCommand);
-  writeFileSync(files.config, renderLxcConfig({ ...input, networkCommand }), { mode: 0o640 });
+  await writeFile(files.config, renderLxcConfig({ ...input, networkCommand }), { mode: 0o640 });
   // Not in the configuration: with `lxc.log.file` there, the tool of LXC 6.0.4 leaves the log empty.
   const log = ['--logfile', files.logFile, '--logpriority', logLevelOf(spec.config, application !== undefined)];
   const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config, ...log] as const;
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' };
+  // Last, because a slow disk may have held the steps above for longer than the lease lasts.
+  if (spec.leaseEpoch !== undefined) requireLease(paths.runDir, spec.leaseEpoch);
   // An abort does not kill the tool: its forked children would still start the container.
   const { exitCode, stderr } = await run([...tool], { env, timeoutMs: START_WAIT_MS });
   if (exitCode === 0) return undefined;
@@ -140,32 +140,38 @@ export async function startErrors(files: Pick<InstanceFiles, 'dir' | 'logFile' |
   return errors.length > 0 ? errors : toolErrorsIn(await readLog(files.startLog));
 }
 
-/** Small files of the daemon's own directories are written synchronously, which costs a tenth of a trip through the thread pool. */
+/** The logs may have a disk of their own. */
+async function prepareLogs(paths: LxcPaths, files: InstanceFiles, spec: ContainerSpec): Promise<void> {
+  if (spec.init.application !== undefined) {
+    await new OutputLog(files.consoleLogFile).beginRun(outputLimits(spec.config));
+    await rm(applicationFilesOf(paths, spec.key).dhcpLog, { force: true });
+  }
+  await runStep(
+    change.mkdir(join(paths.logDir, spec.key), { recursive: true, mode: 0o700 }),
+    ...[files.startLog, files.consoleLogFile, `${files.consoleLogFile}.1`].map((path) => change.rm(path, { force: true })),
+    tolerating('ENOENT', change.rename(files.logFile, `${files.logFile}.old`)),
+  );
+}
+
 async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSpec): Promise<InstanceFiles> {
   const files = filesOf(paths, spec.key);
-  const logs = join(paths.logDir, spec.key);
-  mkdirSync(files.dir, { recursive: true, mode: 0o700 });
-  mkdirSync(logs, { recursive: true, mode: 0o700 });
-  mkdirSync(paths.lxcPath, { recursive: true, mode: 0o711 });
   const wanted = spec.privileged ? [] : interceptionRules(spec.config);
   const rules = wanted.length > 0 && lackOfInterception() === undefined ? wanted : [];
   const profile = seccompProfile(spec.config, spec.architecture, rules, facts.hiddenCalls);
   // raw.seccomp and the lists of system calls can leave nothing to intercept.
   const policy = rules.length > 0 && /^\s*\w+\s+notify\b/m.test(profile ?? '') ? interceptionPolicy(spec.config) : undefined;
-  if (spec.init.application !== undefined) new OutputLog(files.consoleLogFile).beginRun(outputLimits(spec.config));
+  await prepareLogs(paths, files, spec);
   // Files of the previous run must not be mistaken for those of this run.
-  const present = new Set([files.dir, logs].flatMap((directory) => readdirSync(directory).map((name) => `${directory}/${name}`)));
   const stale = [
     ...['init', 'fenced', 'leased', 'intercept.socket', BPFFS_ERRORS].map((name) => `${files.dir}/${name}`),
-    ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets, files.startLog],
-    ...[files.consoleLogFile, `${files.consoleLogFile}.1`],
-  ].filter((path) => present.has(path));
-  if (spec.init.application !== undefined) stale.push(applicationFilesOf(paths, spec.key).dhcpLog);
-  await Promise.all(stale.map((path) => rm(path, { force: true })));
-  if (present.has(files.logFile)) await ifPresent(rename(files.logFile, `${files.logFile}.old`));
-  if (spec.leaseEpoch !== undefined) writeFileSync(join(files.dir, 'leased'), spec.leaseEpoch);
-  if (policy !== undefined) writeFileSync(files.interceptPolicy, policy, { mode: 0o600 });
-  if (profile !== undefined && files.seccompProfile !== undefined) writeFileSync(files.seccompProfile, profile, { mode: 0o600 });
+    ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets],
+  ];
+  const changes = [change.mkdir(files.dir, { recursive: true, mode: 0o700 }), ...stale.map((path) => change.rm(path, { force: true }))];
+  if (spec.leaseEpoch !== undefined) changes.push(change.writeFile(join(files.dir, 'leased'), spec.leaseEpoch));
+  if (policy !== undefined) changes.push(change.writeFile(files.interceptPolicy, policy, { mode: 0o600 }));
+  if (profile !== undefined && files.seccompProfile !== undefined)
+    changes.push(change.writeFile(files.seccompProfile, profile, { mode: 0o600 }));
+  await runStep(...changes, change.mkdir(paths.lxcPath, { recursive: true, mode: 0o711 }));
   // Only the container's root passes through, and it does so as the host's root: LXC opens the tree before it drops ids.
   // A full volume may refuse even a change to the same mode.
   if (((await stat(spec.volumePath)).mode & 0o7777) !== 0o100) await chmod(spec.volumePath, 0o100);

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
+import { isDeepStrictEqual } from 'node:util';
 import { kernelLimits } from '@incus/api/instances/instance-limits.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
@@ -12,7 +13,6 @@ import { idmappedMountsAdvice, withoutIdmappedMounts } from '../../host/disks/id
 import { loadKernelModules } from '../../host/kernel/kernel.js';
 import { oomPriorityOf } from '../../host/programs/oom-score.js';
 import { run } from '../../host/programs/process.js';
-import { removeSmallFolder } from '../../host/files/small-folder.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
 import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef } from '../driver.js';
@@ -46,7 +46,7 @@ import { findGuest } from './lxc-guests.js';
 import { attachConsole } from './lxc-console.js';
 import { LiveDevices } from './lxc-devices.js';
 import { Proxies } from '../proxies/proxies.js';
-import { mountsAtStartAsync } from './mount-target.js';
+import { mountsAtStart } from './mount-target.js';
 import { withReachableSources } from './reachable-sources.js';
 import { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
@@ -62,8 +62,8 @@ import { filesOf, startContainer, startErrors, type LxcPaths } from './lxc-start
 import { requireFreeHostNames } from '../nics/host-names.js';
 import { NicHostSide } from '../nics/nic-host-side.js';
 import { readRunRecord } from '../run-record.js';
-import { lstatSync } from '../../host/lanes/blocking.js';
-import { access, constants, mkdir, mkdtemp, readdir, rm, writeFile } from '../../host/lanes/files.js';
+import { access, constants, isPresent, mkdir, mkdtemp, readdir, rm, writeFile } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 import type { Helper } from './running-container.js';
 import { mappedRootOf, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';
@@ -179,7 +179,7 @@ export class LxcDriver
         const staged = { ...spec, mounts: [...mounts, ...given], sharedNetwork };
         const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
         const rootfsPath = root?.source ?? spec.rootfsPath;
-        const resolved = { ...prepared, rootfsPath, mounts: await mountsAtStartAsync(spec.rootfsPath, prepared.mounts) };
+        const resolved = { ...prepared, rootfsPath, mounts: await mountsAtStart(spec.rootfsPath, prepared.mounts) };
         await withStartAdditions(this.paths, confined, resolved, (host, complete) =>
           startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
         );
@@ -206,7 +206,7 @@ export class LxcDriver
 
   /** For a file system without idmapped mounts, LXC reports only an invalid argument. This finds the real reason. */
   private async plainReason(spec: ContainerSpec, error: unknown): Promise<unknown> {
-    if (spec.privileged) return error;
+    if (spec.privileged || isLaneFault(error)) return error;
     // A best-effort probe: if it fails, the error of the start is reported as it is.
     const fileSystem = await withoutIdmappedMounts(this.paths.sidecarPath, spec.rootfsPath).catch(() => undefined);
     if (fileSystem === undefined) return error;
@@ -253,8 +253,7 @@ export class LxcDriver
 
   async forget(ref: InstanceRef): Promise<void> {
     await this.release(ref);
-    const logs = join(this.paths.logDir, ref.key);
-    if (isThere(logs) && !removeSmallFolder(logs)) await rm(logs, { recursive: true, force: true });
+    await this.outputOf(ref).removeWithLogs();
   }
 
   async freeze(spec: ContainerSpec): Promise<void> {
@@ -330,9 +329,12 @@ export class LxcDriver
       await this.proxies.follow(after.key, container.record.init, after.proxies);
       undo.add('restore limits', () => writeLimits(facts.cgroups, container, changedSettings(after.config, before.config, facts)));
       await writeLimits(facts.cgroups, container, changedSettings(before.config, after.config, facts));
-      const [had, wanted] = [await diskThrottles(before), await diskThrottles(after)];
-      undo.add('restore limits of disks', () => writeLimits(facts.cgroups, container, throttleSettings(wanted, had, facts)));
-      await writeLimits(facts.cgroups, container, throttleSettings(had, wanted, facts));
+      // The search for the disks behind a path would wait for a silent share.
+      if (!isDeepStrictEqual(before.limited, after.limited)) {
+        const [had, wanted] = [await diskThrottles(before), await diskThrottles(after)];
+        undo.add('restore limits of disks', () => writeLimits(facts.cgroups, container, throttleSettings(wanted, had, facts)));
+        await writeLimits(facts.cgroups, container, throttleSettings(had, wanted, facts));
+      }
       await this.credentialsOf(after).follow(before, after, undo);
       if (oomPriorityOf(before.config) !== oomPriorityOf(after.config)) {
         undo.add('restore the OOM priority', () => setOomPriority(facts.cgroups, container, oomPriorityOf(before.config)));
@@ -375,19 +377,22 @@ export class LxcDriver
 
   async clearConsoleLog(spec: ContainerSpec): Promise<void> {
     const output = this.outputOf(spec);
-    if (output.exists) output.clear();
+    if (await output.exists()) await output.clear();
     else await clearConsoleLog(filesOf(this.paths, spec.key).consoleLogFile);
   }
 
-  readOutput(ref: InstanceRef, range: OutputRange): Output {
+  readOutput(ref: InstanceRef, range: OutputRange): Promise<Output> {
+    // A read begins the log of a container that an earlier release has started.
+    const container = this.running.watched.get(ref.key);
+    if (container !== undefined) container.hasOutputLog = true;
     return this.outputOf(ref).read(range);
   }
 
-  rotateOutput(onFailure: (key: string, error: unknown) => void): void {
+  async rotateOutput(onFailure: (key: string, error: unknown) => void): Promise<void> {
     for (const container of this.running.watched.values()) {
       try {
-        const output = this.outputOf(container);
-        if (output.exists) output.collect();
+        container.hasOutputLog ??= await this.outputOf(container).exists();
+        if (container.hasOutputLog) await this.outputOf(container).collect();
       } catch (error) {
         onFailure(container.key, error);
       }
@@ -447,7 +452,7 @@ export class LxcDriver
   /** Removes what a start sets up besides LXC. The records go last; without records, nothing was set up. */
   private async removeHostSide(ref: Pick<InstanceRef, 'key'>): Promise<void> {
     const records = join(this.paths.runDir, ref.key);
-    const isRecorded = isThere(records);
+    const isRecorded = await isPresent(records);
     if (isRecorded) {
       await this.proxies.end(ref.key);
       await this.limitsOf(ref).end();
@@ -472,6 +477,3 @@ export class LxcDriver
     return new NicLimits(this.paths.runDir, key);
   }
 }
-
-/** Synchronous, because an instance has few files. @throws any error except ENOENT */
-const isThere = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;

@@ -10,8 +10,7 @@ import { idMapText, rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import type { DeviceNode, Subdirectory } from '../spec/made-source.js';
-import { lstatSync } from '../../host/lanes/blocking.js';
-import { chmod, chown, lstat, mkdir, readdir, rm, rmdir, stat } from '../../host/lanes/files.js';
+import { chmod, chown, isPresent, lstat, mkdir, readdir, rm, rmdir, stat } from '../../host/lanes/files.js';
 import { mountTmpfs } from './tmpfs-mounts.js';
 import { openCreating } from './volume-directories.js';
 
@@ -80,7 +79,7 @@ export class MadeSources {
   /** Call when the container has stopped. Safe to repeat. */
   async removeAll(key: string): Promise<void> {
     const directory = join(this.devicesDir, key);
-    if (lstatSync(directory, { throwIfNoEntry: false }) === undefined) return;
+    if (!(await isPresent(directory))) return;
     const names = await namesIn(directory);
     if (names.length > 0) await unmountBelow(directory);
     // Never remove recursively: a directory that is still mounted holds user data.

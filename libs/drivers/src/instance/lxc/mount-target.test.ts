@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { MountSpec } from '../spec/mount.js';
-import { mountsAtStart, mountsAtStartAsync, mountTarget, mountTargetAsync } from './mount-target.js';
+import { mountsAtStart, mountTarget } from './mount-target.js';
 
 describe('targets of mounts', () => {
   let root = '';
@@ -22,7 +22,7 @@ describe('targets of mounts', () => {
     for (const [name, to] of Object.entries(links)) symlinkSync(to, join(root, name));
   });
   afterAll(() => rmSync(root, { recursive: true }));
-  const of = (target: string): string => mountTarget(root, { device: 'd', target });
+  const of = (target: string): Promise<string> => mountTarget(root, { device: 'd', target });
 
   test.each([
     ['/mnt/a', '/mnt/a'],
@@ -34,23 +34,21 @@ describe('targets of mounts', () => {
     ['/lib/far/passwd', '/etc/passwd'],
     ['/gone', '/no/where'],
   ])('%s is %s', async (target, expected) => {
-    expect(of(target)).toBe(expected);
-    expect(await mountTargetAsync(root, { device: 'd', target })).toBe(expected);
+    expect(await of(target)).toBe(expected);
   });
 
-  test('the root directory and link loops are refused', () => {
-    expect(() => of('/up')).toThrow('Path "/up" of device "d" leads to the root of the instance');
-    expect(() => of('/loop/x')).toThrow('too many levels of symbolic links');
+  test('the root directory and link loops are refused', async () => {
+    await expect(of('/up')).rejects.toThrow('Path "/up" of device "d" leads to the root of the instance');
+    await expect(of('/loop/x')).rejects.toThrow('too many levels of symbolic links');
   });
 
-  test('a link that an earlier mount covers is not followed', () => {
+  test('a link that an earlier mount covers is not followed', async () => {
     const mounts = ['/lib', '/lib/far/x'].map((target) => ({ device: 'd', target, source: join(root, 'var') })) as MountSpec[];
-    expect(mountsAtStart(root, mounts).map(({ target }) => target)).toEqual(['/usr/lib', '/usr/lib/far/x']);
+    expect((await mountsAtStart(root, mounts)).map(({ target }) => target)).toEqual(['/usr/lib', '/usr/lib/far/x']);
   });
 
   test('a link in an earlier mount is followed inside the instance', async () => {
     const mounts = ['/data', '/data/run/x'].map((target) => ({ device: 'd', target, source: join(root, 'var') })) as MountSpec[];
-    expect(mountsAtStart(root, mounts).map(({ target }) => target)).toEqual(['/data', '/run/x']);
-    expect(await mountsAtStartAsync(root, mounts)).toEqual(mountsAtStart(root, mounts));
+    expect((await mountsAtStart(root, mounts)).map(({ target }) => target)).toEqual(['/data', '/run/x']);
   });
 });

@@ -9,58 +9,64 @@ const LIMITS = { fileBytes: 8, files: 3 };
 let directory: string;
 let log: OutputLog;
 
-beforeEach(() => {
+beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), 'output-'));
   log = new OutputLog(join(directory, 'console.log'));
-  log.beginRun(LIMITS);
+  await log.beginRun(LIMITS);
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
 const write = (text: string | Buffer): void => appendFileSync(join(directory, 'console.log'), text);
 const rotate = (): void => renameSync(join(directory, 'console.log'), join(directory, 'console.log.1'));
 
-test('a cursor stays valid through rotations, and the oldest file goes', () => {
+test('a cursor stays valid through rotations, and the oldest file goes', async () => {
   let after = 0;
   for (const text of ['1111111\n', '2222222\n', '3333333\n', '4444444\n']) {
     write(text);
-    const output = log.read({ after });
+    const output = await log.read({ after });
     expect(output.text).toBe(text);
     after = output.end;
     rotate();
   }
-  expect(log.read({ after: 0 }).text).toBe('2222222\n3333333\n4444444\n');
+  expect((await log.read({ after: 0 })).text).toBe('2222222\n3333333\n4444444\n');
 });
 
-test('short runs share a file, and runs without output need none', () => {
+test('short runs share a file, and runs without output need none', async () => {
   for (const text of ['a\n', '', 'b\n', 'c\n', '', '', 'd\n', 'e\n']) {
     write(text);
-    log.beginRun(LIMITS);
+    await log.beginRun(LIMITS);
   }
-  expect([log.read({}).text, log.read({ after: 4 }).text]).toEqual(['a\nb\nc\nd\ne\n', 'c\nd\ne\n']);
+  expect([(await log.read({})).text, (await log.read({ after: 4 })).text]).toEqual(['a\nb\nc\nd\ne\n', 'c\nd\ne\n']);
   expect(readdirSync(join(directory, 'output')).sort()).toEqual(['0', '8', 'files']);
 });
 
-test('tail counts lines, also an unfinished one', () => {
-  write('\r\na\r\nb');
-  expect([0, 1, 2, 9].map((tail) => log.read({ tail }).text)).toEqual(['', 'b', 'a\nb', '\na\nb']);
+test('simultaneous readers link a new file once', async () => {
+  write('a\n');
+  const outputs = await Promise.all([log.read({}), new OutputLog(join(directory, 'console.log')).read({})]);
+  expect(outputs.map(({ text }) => text)).toEqual(['a\n', 'a\n']);
 });
 
-test('half a character and half a line break wait for the next read', () => {
+test('tail counts lines, also an unfinished one', async () => {
+  write('\r\na\r\nb');
+  expect(await Promise.all([0, 1, 2, 9].map(async (tail) => (await log.read({ tail })).text))).toEqual(['', 'b', 'a\nb', '\na\nb']);
+});
+
+test('half a character and half a line break wait for the next read', async () => {
   let [after, text] = [0, ''];
   for (const byte of Buffer.from('ä€😀\r\n')) {
     write(Buffer.of(byte));
-    const output = log.read({ after });
+    const output = await log.read({ after });
     [after, text] = [output.end, text + output.text];
   }
   expect(text).toBe('ä€😀\n');
 });
 
-test('after a clear, a cursor gets the new output', () => {
+test('after a clear, a cursor gets the new output', async () => {
   write('old\n');
-  const { end } = log.read({});
-  log.clear();
+  const { end } = await log.read({});
+  await log.clear();
   write('new\n');
-  expect([log.read({}).text, log.read({ after: end }).text]).toEqual(['new\n', 'new\n']);
+  expect([(await log.read({})).text, (await log.read({ after: end })).text]).toEqual(['new\n', 'new\n']);
 });
 
 test('a file is never larger than oci.log.size', () => {

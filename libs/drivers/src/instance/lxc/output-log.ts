@@ -3,28 +3,18 @@
  *
  * LXC writes `console.log` and rotates it once, also while the daemon is down. Each of its files gets a hard link in `output/`, named by
  * the position of its first byte in the whole output. So nothing is copied, and a position stays valid when files are rotated or joined.
- * The calls are synchronous, so that no two of them interleave.
  */
 import { dirname, join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { LOG_FILES_DEFAULT, LOG_SIZE_DEFAULT } from '@incus/api/instances/oci-process.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { parseByteSize } from '@incus/api/values/units.js';
+import { Locks } from '@incus/base/locks.js';
 import type { Output, OutputRange } from '../capabilities/application-records.js';
-import {
-  closeSync,
-  existsSync,
-  linkSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  readSync,
-  renameSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-} from '../../host/lanes/blocking.js';
+import { isPresent, open, readdir, readFile, rm, stat, truncate } from '../../host/lanes/files.js';
+import { change, runStep, tolerating } from '../../host/lanes/steps.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { createReadStream, createWriteStream } from '../../host/lanes/streams.js';
 
 export const OUTPUT_DIRECTORY = 'output';
 const READ_BYTES_MAX = 1024 ** 2;
@@ -49,6 +39,9 @@ interface Segment {
   readonly end: number;
 }
 
+/** By directory. No two calls on one log may interleave. */
+const locks = new Locks();
+
 export class OutputLog {
   private readonly directory: string;
   private readonly rotated: string;
@@ -61,84 +54,106 @@ export class OutputLog {
     this.countFile = join(this.directory, 'files');
   }
 
-  get exists(): boolean {
-    return existsSync(this.directory);
+  exists(): Promise<boolean> {
+    return isPresent(this.directory);
   }
 
   /** Before a start: takes over the files of the previous run. Short runs share a file, or a crash loop would push the others out. */
-  beginRun({ fileBytes, files }: OutputLimits): void {
-    mkdirSync(this.directory, { recursive: true, mode: 0o700 });
-    writeFileSync(`${this.countFile}.new`, String(files));
-    renameSync(`${this.countFile}.new`, this.countFile);
-    this.collect();
-    for (const path of [this.rotated, this.consoleFile]) rmSync(path, { force: true });
-    const segments = this.segments();
-    const [earlier, last] = [segments.at(-2), segments.at(-1)];
-    if (earlier === undefined || last === undefined || last.end - earlier.start > fileBytes) return;
-    // After a crash, the file may have a part of the next one already.
-    truncateSync(earlier.path, earlier.end - earlier.start);
-    writeFileSync(earlier.path, readFileSync(last.path), { flag: 'a' });
-    rmSync(last.path);
+  beginRun({ fileBytes, files }: OutputLimits): Promise<void> {
+    return locks.run(this.directory, async () => {
+      await runStep(
+        change.mkdir(this.directory, { recursive: true, mode: 0o700 }),
+        change.writeFile(`${this.countFile}.new`, String(files)),
+        change.rename(`${this.countFile}.new`, this.countFile),
+      );
+      await this.linkNewFiles();
+      await removeAll([this.rotated, this.consoleFile]);
+      const segments = await this.segments();
+      const [earlier, last] = [segments.at(-2), segments.at(-1)];
+      if (earlier === undefined || last === undefined || last.end - earlier.start > fileBytes) return;
+      // After a crash, the file may have a part of the next one already.
+      await truncate(earlier.path, earlier.end - earlier.start);
+      await pipeline(createReadStream(last.path), createWriteStream(earlier.path, { flags: 'a' }));
+      await removeAll([last.path]);
+    });
   }
 
   /** Links the files that LXC has begun since the last call, and deletes the oldest. */
-  collect(): void {
-    if (!isNew(this.consoleFile)) return;
-    mkdirSync(this.directory, { recursive: true, mode: 0o700 });
-    for (const file of [this.rotated, this.consoleFile].filter(isNew)) {
-      const last = this.segments().at(-1);
-      if (last !== undefined && last.start === last.end) rmSync(last.path);
-      linkSync(file, join(this.directory, String(last?.end ?? 0)));
-    }
-    const files = existsSync(this.countFile) ? Number(readFileSync(this.countFile, 'utf8')) : LOG_FILES_DEFAULT;
-    for (const { path } of this.segments().slice(0, -files)) rmSync(path);
+  collect(): Promise<void> {
+    return locks.run(this.directory, () => this.linkNewFiles());
   }
 
-  read({ after, tail }: OutputRange): Output {
-    this.collect();
-    const segments = this.segments();
-    const [first, end] = [segments[0]?.start ?? 0, segments.at(-1)?.end ?? 0];
-    // A position beyond the end is from a log that is gone, as after a move.
-    const earliest = after === undefined || after > end ? first : Math.max(first, after);
-    const from = after === undefined || tail !== undefined ? Math.max(earliest, end - READ_BYTES_MAX) : earliest;
-    const bytes = withoutOpenEnd(Buffer.concat(segments.map((segment) => partOf(segment, from, from + READ_BYTES_MAX))));
-    const text = bytes.toString('utf8', tail === undefined ? 0 : startOfLastLines(bytes, tail));
-    // The console is a terminal, which adds the carriage returns.
-    return { text: text.replaceAll('\r\n', '\n'), end: from + bytes.length };
+  read({ after, tail }: OutputRange): Promise<Output> {
+    return locks.run(this.directory, async () => {
+      await this.linkNewFiles();
+      const segments = await this.segments();
+      const [first, end] = [segments[0]?.start ?? 0, segments.at(-1)?.end ?? 0];
+      // A position beyond the end is from a log that is gone, as after a move.
+      const earliest = after === undefined || after > end ? first : Math.max(first, after);
+      const from = after === undefined || tail !== undefined ? Math.max(earliest, end - READ_BYTES_MAX) : earliest;
+      const parts = await Promise.all(segments.map((segment) => partOf(segment, from, from + READ_BYTES_MAX)));
+      const bytes = withoutOpenEnd(Buffer.concat(parts));
+      const text = bytes.toString('utf8', tail === undefined ? 0 : startOfLastLines(bytes, tail));
+      // The console is a terminal, which adds the carriage returns.
+      return { text: text.replaceAll('\r\n', '\n'), end: from + bytes.length };
+    });
   }
 
   /** Deletes all output. LXC keeps its open file, and later output gets later positions. */
-  clear(): void {
-    this.collect();
-    const segments = this.segments();
-    const last = segments.pop();
-    for (const path of [...segments.map((segment) => segment.path), this.rotated]) rmSync(path, { force: true });
-    if (last === undefined) return;
-    truncateSync(last.path);
-    renameSync(last.path, join(this.directory, String(last.end)));
+  clear(): Promise<void> {
+    return locks.run(this.directory, async () => {
+      await this.linkNewFiles();
+      const segments = await this.segments();
+      const last = segments.pop();
+      await removeAll([...segments.map(({ path }) => path), this.rotated]);
+      if (last !== undefined) await runStep(change.truncate(last.path), change.rename(last.path, join(this.directory, String(last.end))));
+    });
   }
 
-  private segments(): Segment[] {
-    const names = this.exists ? readdirSync(this.directory).filter((name) => /^\d+$/.test(name)) : [];
+  /** Removes the whole directory of the instance's logs, while no other call adds to it. */
+  removeWithLogs(): Promise<void> {
+    return locks.run(this.directory, () => rm(dirname(this.directory), { recursive: true, force: true }));
+  }
+
+  private async linkNewFiles(): Promise<void> {
+    if (!(await isNew(this.consoleFile))) return;
+    // Without its parents: the instance may have been renamed meanwhile.
+    await runStep(tolerating('EEXIST', change.mkdir(this.directory, { mode: 0o700 })));
+    for (const file of [this.rotated, this.consoleFile]) {
+      const last = (await this.segments()).at(-1);
+      if (!(await isNew(file))) continue;
+      const empty = last !== undefined && last.start === last.end ? [change.unlink(last.path)] : [];
+      await runStep(...empty, change.link(file, join(this.directory, String(last?.end ?? 0))));
+    }
+    const files = Number((await ifPresent(readFile(this.countFile, 'utf8'))) ?? LOG_FILES_DEFAULT);
+    await removeAll((await this.segments()).slice(0, -files).map(({ path }) => path));
+  }
+
+  private async segments(): Promise<Segment[]> {
+    const names = ((await ifPresent(readdir(this.directory))) ?? []).filter((name) => /^\d+$/.test(name));
     const starts = names.map(Number).sort((a, b) => a - b);
-    return starts.map((start, index) => {
-      const path = join(this.directory, String(start));
-      return { path, start, end: starts[index + 1] ?? start + statSync(path).size };
-    });
+    return Promise.all(
+      starts.map(async (start, index) => {
+        const path = join(this.directory, String(start));
+        return { path, start, end: starts[index + 1] ?? start + (await stat(path)).size };
+      }),
+    );
   }
 }
 
-const isNew = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.nlink === 1;
+const isNew = async (path: string): Promise<boolean> => (await ifPresent(stat(path)))?.nlink === 1;
 
-function partOf({ path, start, end }: Segment, from: number, to: number): Buffer {
+const removeAll = (paths: readonly string[]): Promise<void> => runStep(...paths.map((path) => change.rm(path, { force: true })));
+
+async function partOf({ path, start, end }: Segment, from: number, to: number): Promise<Buffer> {
   const position = Math.max(from, start);
   const buffer = Buffer.alloc(Math.max(0, Math.min(to, end) - position));
   if (buffer.length === 0) return buffer;
-  const file = openSync(path, 'r');
+  const file = await open(path, 'r');
   try {
-    return buffer.subarray(0, readSync(file, buffer, 0, buffer.length, position - start));
+    return buffer.subarray(0, (await file.read({ buffer, position: position - start })).bytesRead);
   } finally {
-    closeSync(file);
+    await file.close();
   }
 }
 

@@ -13,24 +13,27 @@ import type { DiskSources } from './disk-sources.js';
 import { limitsOf } from './io-limits.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 import { chosenOwnership, rootOwnership } from './initial-ownership.js';
+import { pathOf, RenderedDisks } from './rendered-disks.js';
 
 /** Turns the disk devices of a container into mounts, I/O limits and delegated datasets. */
 export class ContainerDisks {
+  private readonly rendered = new RenderedDisks();
+
   constructor(
     private readonly volumes: InstanceVolumes,
     private readonly sources: DiskSources,
   ) {}
 
   /** @throws Fault naming the device */
-  async addTo(spec: ContainerSpec, instance: InstanceRecord): Promise<ContainerSpec> {
+  async addTo(spec: ContainerSpec, instance: InstanceRecord, applied?: ContainerSpec): Promise<ContainerSpec> {
     const { volumePath, idmap } = spec;
     const mounts = [...spec.mounts];
     const limited = [...blockNodeLimits(spec, instance), { path: volumePath, limits: limitsOf(rootDisk(instance.expandedDevices)[1]) }];
     for (const [name, device] of attachedDisks(instance.expandedDevices)) {
-      const mount = await this.mount(spec, instance, name, device);
+      const mount = (await this.rendered.kept(applied?.mounts, [name, device])) ?? (await this.mount(spec, instance, name, device));
       if (mount === undefined) continue;
       // A privileged container has no ID map, and LXC refuses an idmapped mount without one.
-      mounts.push({ ...mount, idmapped: mount.idmapped && idmap.length > 0 });
+      mounts.push(this.rendered.note({ ...mount, idmapped: mount.idmapped && idmap.length > 0 }, [name, device], pathOf(mount)));
       limited.push({ path: pathOf(mount), limits: limitsOf(device) });
     }
     const isLimited = ({ limits }: (typeof limited)[number]): boolean => Object.keys(limits).length > 0;
@@ -125,12 +128,6 @@ const blockNodeLimits = ({ mounts }: ContainerSpec, { expandedDevices }: Instanc
       ? [{ number: `${made.major}:${made.minor}`, limits: limitsOf(options) }]
       : [];
   });
-
-/** The original path of a mount on the host, not the one that the driver creates for the instance. */
-function pathOf({ source, made }: MountSpec): string {
-  if (made?.kind === 'part') return made.directory;
-  return made?.kind === 'filesystem' ? made.blockDevice : source;
-}
 
 const ZFS_CONTROL: MountSpec = {
   ...{ device: 'zfs.delegate', source: '/dev/zfs', target: '/dev/zfs' },

@@ -8,9 +8,7 @@ import { holdersOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { refuseWrappedFile } from '@incus/drivers/instance/qemu/devices/wrapped-disks.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
-import { existsSync, lstatSync } from '@incus/drivers/host/lanes/blocking.js';
 import type { AdmissionRequest, InstanceActivity, ValidationRequest } from '../device-type.js';
 import { validateDevice } from '../validation-errors.js';
 import { attachedDisks, isDiskRequired } from './disk-selectors.js';
@@ -26,7 +24,7 @@ export function requireUsableSizes({ devices, existing, isArriving }: Validation
  * The host path of a new disk must exist, unless the disk is optional, restored or creates it. A VM takes only raw images. Unchanged disks are not checked.
  * @throws Fault `invalid`, naming the device
  */
-export function requireHostPaths(view: View, { before: former, after, isElsewhere, isRestore }: AdmissionRequest): void {
+export function requireHostPaths(view: View, { before: former, after, isElsewhere, isRestore, paths }: AdmissionRequest): void {
   if (isElsewhere) return;
   const before = former?.expandedDevices ?? {};
   // The daemon reads no file that a restricted client names before all restrictions have passed: there, the start checks the format.
@@ -34,10 +32,9 @@ export function requireHostPaths(view: View, { before: former, after, isElsewher
   for (const [name, device] of attachedDisks(after.expandedDevices)) {
     const { source = '', pool = '' } = device;
     if (pool !== '' || !source.startsWith('/') || (before[name]?.['source'] === source && !isFalse(before[name]['attached']))) continue;
-    // An optional source may be out of reach, which the start reports.
-    if (checksFormat && existsSync(source)) refuseWrappedFile(name, source);
+    if (checksFormat) paths.requireRaw(name, source);
     const mustExist = !isRestore && isDiskRequired(device) && !isTrue(device['source.create']);
-    if (mustExist && lstatSync(source, { throwIfNoEntry: false }) === undefined)
+    if (mustExist && !paths.hasEntry(source))
       throw faultFrom(
         `Failed add validation for device ${quote(name)}`,
         invalid(`Missing source path ${quote(source)} for disk ${quote(name)}`),

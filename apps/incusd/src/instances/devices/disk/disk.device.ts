@@ -27,8 +27,8 @@ export const DISK_DEVICE: DeviceType = {
       reserve: async (instance) => refuseDaemonVolumes(member, instance),
       attach: (instance, before) => snapshotAdopted(member, instance, before),
       prepareContainer: (spec, instance, running) => copies.fill(spec, instance, running),
-      renderContainer: (spec, instance) => containers.addTo(spec, instance),
-      renderVm: (spec, instance) => vms.addTo(spec, instance),
+      renderContainer: (spec, instance, applied) => containers.addTo(spec, instance, applied),
+      renderVm: (spec, instance, applied) => vms.addTo(spec, instance, applied),
     };
   },
 };

@@ -16,6 +16,8 @@ import type { InstanceVolumes } from '../../../storage/instance-volumes/instance
 import { mergeRawIdmap } from '../../id-maps/id-map-merge.js';
 import { isCephfsDisk } from '@incus/api/devices/devices.js';
 import { constants, open, stat, statfs } from '@incus/drivers/host/lanes/files.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
+import { pathOf, RenderedDisks } from './rendered-disks.js';
 
 type Source = Pick<DiskSpec, 'source' | 'isOwn' | 'isVolume' | 'kind' | 'readonly'>;
 
@@ -27,32 +29,37 @@ const CACHED_FILE_SYSTEMS = new Set([0x9123683e, 0x2fc12fc1]);
 
 /** Turns the disk devices of a VM into block devices and shared directories. */
 export class VmDisks {
+  private readonly rendered = new RenderedDisks();
+
   constructor(
     private readonly volumes: InstanceVolumes,
     private readonly sources: DiskSources,
   ) {}
 
   /** @throws Fault naming the device */
-  async addTo(spec: VmSpec, instance: InstanceRecord): Promise<VmSpec> {
-    const [rootName, root] = rootDisk(instance.expandedDevices);
-    const disk = await diskIn(spec.volumePath);
-    if (disk === undefined) throw invalid(`Failed to start device ${quote(rootName)}: The volume has no disk`);
-    const disks = [
-      await diskOf([rootName, { 'boot.priority': ROOT_PRIORITY, ...root }], {
-        source: { path: disk },
-        isOwn: true,
-        kind: 'disk',
-        readonly: isTrue(root['readonly']),
-      }),
-    ];
+  async addTo(spec: VmSpec, instance: InstanceRecord, applied?: VmSpec): Promise<VmSpec> {
+    const root = rootDisk(instance.expandedDevices);
+    const disks = [(await this.rendered.kept(applied?.disks, root)) ?? (await this.rootOf(spec, root))];
     const shares: ShareSpec[] = [];
     for (const entry of attachedDisks(instance.expandedDevices)) {
-      const found = await this.sourceOf(instance, entry);
+      const [disk, share] = [await this.rendered.kept(applied?.disks, entry), await this.rendered.kept(applied?.mounts, entry)];
+      if (disk !== undefined) {
+        disks.push(disk);
+        continue;
+      }
+      const found = share === undefined ? await this.sourceOf(instance, entry) : { share };
       if (found === undefined) continue;
-      if ('share' in found) shares.push(found.share);
-      else disks.push(await diskOf(entry, found));
+      if ('share' in found) shares.push(this.rendered.note(found.share, entry, pathOf(found.share)));
+      else disks.push(this.rendered.note(await diskOf(entry, found), entry, 'path' in found.source ? found.source.path : spec.volumePath));
     }
     return { ...spec, disks: [...disks, ...spec.disks], mounts: [...spec.mounts, ...shares] };
+  }
+
+  private async rootOf({ volumePath }: VmSpec, [name, root]: DeviceEntry): Promise<DiskSpec> {
+    const path = await diskIn(volumePath);
+    if (path === undefined) throw invalid(`Failed to start device ${quote(name)}: The volume has no disk`);
+    const source: Source = { source: { path }, isOwn: true, kind: 'disk', readonly: isTrue(root['readonly']) };
+    return this.rendered.note(await diskOf([name, { 'boot.priority': ROOT_PRIORITY, ...root }], source), [name, root], volumePath);
   }
 
   /** @returns Undefined if the source is missing and the disk is optional. */
@@ -168,7 +175,8 @@ async function cacheFor(device: string, source: DiskSpec['source']): Promise<Dis
     const handle = await open(source.path, constants.O_RDONLY | constants.O_DIRECT);
     await handle.close();
     return 'none';
-  } catch {
+  } catch (error) {
+    if (isLaneFault(error)) throw error;
     // A best-effort probe for direct I/O. QEMU reports a file that cannot be opened at all.
     return 'writeback';
   }

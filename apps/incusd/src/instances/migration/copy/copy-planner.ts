@@ -26,6 +26,7 @@ import { copiedConfig, copiesSnapshots, type CopySource, findSource, sourceNameO
 import { planDependentCopies } from '../../../storage/dependents/dependent-copies.js';
 import { withFurtherDisks } from '../../../storage/core/dependent-rules.js';
 import { reportOutdated } from '../../devices/device-rules.js';
+import { HostPaths } from '../../devices/host-paths.js';
 
 export interface CopyPlan extends NewInstancePlan {
   readonly source: CopySource;
@@ -48,10 +49,12 @@ export class CopyPlanner {
     const sourceName = sourceNameOf(caller, post);
     const original = await this.store.read((view) => findSource(view, sourceName));
     await this.checks.raw(post, original.snapshot ?? original.instance);
-    return this.store.read((view) => this.planInstance(view, caller, post, name, findSource(view, sourceName)));
+    return HostPaths.during((paths) =>
+      this.store.read((view) => this.planInstance(view, caller, post, name, findSource(view, sourceName), paths)),
+    );
   }
 
-  private planInstance(view: View, caller: Caller, post: InstancesPost, name: string, source: CopySource): CopyPlan {
+  private planInstance(view: View, caller: Caller, post: InstancesPost, name: string, source: CopySource, paths: HostPaths): CopyPlan {
     if (post.stateful && source.instance.name !== name) {
       throw invalid(`Instance name cannot be changed during stateful copy (${quote(source.instance.name)} to ${quote(name)})`);
     }
@@ -82,6 +85,7 @@ export class CopyPlanner {
     };
     const dependents = planDependentCopies(view, source, { project: project.name, nodeId: source.instance.nodeId, devices: own.devices });
     const outdated = this.planner.admit(view, draft, {
+      paths,
       volumes: dependents.map(({ to }) => to),
       stored: { ...source.instance.expandedConfig, ...from.config },
       knownDevices: { ...source.instance.expandedDevices, ...from.devices },
@@ -100,7 +104,7 @@ export class CopyPlanner {
     this.volumes.checkPool(volume.pool);
     const { config } = getStorageVolume(view, this.specs.volumeOf(source.instance));
     requireVolumeOptions(view, { project: project.name, pool: volume.pool, config });
-    reportOutdated(caller, name, outdated);
+    if (paths.isComplete) reportOutdated(caller, name, outdated);
     return { ...plan, source, profiles };
   }
 }

@@ -14,6 +14,7 @@ import { SpecBuilder } from '../../spec/spec-builder.js';
 import type { Caller } from '../../../access/caller.js';
 import type { Change, ChangeDetails } from '../../../changes/participant.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
+import { HostPaths } from '../../devices/host-paths.js';
 
 export interface MoveOptions extends Changes {
   /** What happens to a running instance: it is refused (the default); stopped, moved and started again; or migrated live. */
@@ -90,8 +91,10 @@ export class MovePlanner {
 
   /** @throws Fault if the instance cannot be what the move makes of it */
   async validate(instance: InstanceRecord, target: NodeRecord, options: MoveOptions): Promise<Relocation> {
-    const plan = this.store.readNow((view) =>
-      planRelocation(view, instance, this.specs.volumeOf(instance), { ...options, nodeId: target.id }, this.checks),
+    const plan = await HostPaths.during((paths) =>
+      this.store.readNow((view) =>
+        planRelocation(view, instance, this.specs.volumeOf(instance), { ...options, nodeId: target.id }, this.checks, paths),
+      ),
     );
     await this.checks.raw(plan.after, { config: instance.expandedConfig, devices: instance.expandedDevices });
     return plan;

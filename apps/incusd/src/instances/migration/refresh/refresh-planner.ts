@@ -17,6 +17,7 @@ import { requestedProfiles } from '../../core/requested-profiles.js';
 import { snapshotDevices } from '../../placement/relocation-plan.js';
 import { withCloudInitId, withVolatile } from '../../spec/volatile-keys.js';
 import { editedInstance } from '../../update/edited-instance.js';
+import { HostPaths } from '../../devices/host-paths.js';
 
 export interface RefreshPlan {
   readonly instance: InstanceRecord;
@@ -69,11 +70,13 @@ export class RefreshPlanner {
     post: InstancesPost,
     define: (view: View) => Definition,
   ): Promise<InstanceRecord> {
-    const edited = await this.store.read((view) => {
-      const put = { ...post, ...define(view), profiles: post.profiles ?? [...current.profiles] };
-      demandReferences(view, caller, current.project, put, current);
-      return editedInstance(view, this.checks, current, put);
-    });
+    const edited = await HostPaths.during((paths) =>
+      this.store.read((view) => {
+        const put = { ...post, ...define(view), profiles: post.profiles ?? [...current.profiles] };
+        demandReferences(view, caller, current.project, put, current);
+        return editedInstance(view, this.checks, current, put, { paths });
+      }),
+    );
     await this.checks.raw(edited, { config: current.expandedConfig, devices: current.expandedDevices });
     return edited;
   }

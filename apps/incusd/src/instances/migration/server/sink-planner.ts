@@ -6,7 +6,7 @@ import { architectureId, architectureName, architectureOfNode } from '@incus/api
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { expand } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../../access/caller.js';
 import { demandReferences } from '../../../access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
@@ -21,6 +21,7 @@ import { requestedProfiles } from '../../core/requested-profiles.js';
 import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../../create/new-instance-planner.js';
 import { requireMovable } from '../live/live-moves.service.js';
 import { reportOutdated } from '../../devices/device-rules.js';
+import { HostPaths } from '../../devices/host-paths.js';
 
 /** Plans a new instance that arrives by migration. */
 @Injectable()
@@ -38,7 +39,7 @@ export class SinkPlanner {
     const type = post.type === '' ? 'container' : post.type;
     await this.checks.runnable(type);
     const pools = this.volumes.poolNames();
-    const plan = await this.store.read((view) => {
+    const planIn = (view: View, paths: HostPaths): NewInstancePlan => {
       const project = getProject(view, caller.project);
       const { profileProject } = requireFreeName(view, project.name, name);
       const profileNames = post.profiles ?? ['default'];
@@ -54,9 +55,11 @@ export class SinkPlanner {
         expanded: expand(own, profiles),
       };
       const { config: stored = {}, devices: knownDevices = {}, isArriving = false } = known;
-      reportOutdated(caller, name, this.planner.admit(view, draft, { stored, knownDevices, isArriving, trusted: own.config }));
+      const outdated = this.planner.admit(view, draft, { stored, knownDevices, isArriving, paths, trusted: own.config });
+      if (paths.isComplete) reportOutdated(caller, name, outdated);
       return this.planner.plan(view, draft, arrivingConfig(own.config, post), own.config['volatile.uuid'] || randomUUID());
-    });
+    };
+    const plan = await HostPaths.during((paths) => this.store.read((view) => planIn(view, paths)));
     this.store.readNow((view) => demandReferences(view, caller, caller.project, plan.instance));
     this.volumes.checkPool(plan.volume.pool);
     if (post.source.live === true) {

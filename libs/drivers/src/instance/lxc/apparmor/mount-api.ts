@@ -4,7 +4,7 @@
  */
 import { ifPresent } from '../../../host/files/if-present.js';
 import type { ContainerSpec } from '../../spec/instance-spec.js';
-import { mountTargetAsync } from '../mount-target.js';
+import { mountTarget } from '../mount-target.js';
 import { readdir } from '../../../host/lanes/files.js';
 import { isRestricted } from './container-rules.js';
 
@@ -25,7 +25,7 @@ export async function hiddenMountCalls(
 async function systemdRelease(rootfsPath: string, architecture: string): Promise<number> {
   let newest = 0;
   for (const libraries of ['lib', 'lib64', `lib/${architecture}-linux-gnu`]) {
-    const directory = await mountTargetAsync(rootfsPath, { device: 'root', target: `/usr/${libraries}/systemd` });
+    const directory = await mountTarget(rootfsPath, { device: 'root', target: `/usr/${libraries}/systemd` });
     for (const name of (await ifPresent(readdir(rootfsPath + directory))) ?? [])
       newest = Math.max(newest, Number(/^libsystemd-shared-(\d+)/.exec(name)?.[1] ?? 0));
   }
