@@ -190,6 +190,7 @@ async function runDaemon(given: Flags): Promise<void> {
   const https = http.nest.get(HttpsListener);
   https.adopt(listeners);
   const features = await startFeatures(http.nest, handlers);
+  lanes.hasStarted = true;
   listeners.release();
   roles.start();
   mirror.start();
@@ -291,6 +292,7 @@ async function nameProcess(log: Log): Promise<void> {
 /** A daemon on fake drivers may have no sidecar. */
 async function openLanes({ paths }: Settings): Promise<void> {
   if (!existsSync(paths.sidecar)) return;
+  lanes.hasStarted = false;
   await lanes.open({
     sidecar: paths.sidecar,
     pools: paths.storagePools,

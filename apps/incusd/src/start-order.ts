@@ -1,4 +1,5 @@
 import type { INestApplication } from '@nestjs/common';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { FailedJoinSweeper } from './cluster/join/failed-joins.js';
 import { OpenFgaTuples } from './identity/openfga/openfga-tuples.service.js';
 import { type AuditTrail, AuditTrailOf } from './audit/audit-trail.js';
@@ -124,6 +125,7 @@ import { BackendReporter } from './instances/health-checks/backend-reporter.js';
 import { BgpPrefixes } from './networks/bgp/bgp-prefixes.js';
 import { MeshTargetsReconciler } from './networks/load-balancers/mesh-targets.reconciler.js';
 import { StackRecovery } from './stacks/stack-recovery.js';
+import { StallWatch } from './health/facts/stall-watch.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -131,6 +133,8 @@ interface Stopping extends StopRequest {
 }
 
 interface Step {
+  /** Its stop at a shutdown of the host may take long, and ends by itself. */
+  readonly hasOwnDeadline?: true;
   start?(): Promise<void> | void;
   stop?(request: Stopping): Promise<void> | void;
 }
@@ -151,15 +155,18 @@ export async function startFeatures(nest: INestApplication, handlers: Handlers):
 const STOP_MS = 20_000;
 const LATE_STEP_MS = 500;
 
+const hasStalledDisk = (): boolean => lanes.silent.some(({ state, kind }) => state === 'stalled' && kind !== 'guest');
+
 /**
  * A step may wait for storage that does not answer. It is then left behind: the next start recovers its work as after a crash.
- * A shutdown of the host has no limit here, because it waits for guests.
+ * A shutdown of the host has that limit only while a disk is stalled, and not for the steps that wait for guests and operations.
  */
 export async function stopFeatures({ steps, log }: Features, request: StopRequest, drainMs: number): Promise<void> {
   const deadlineMs = performance.now() + STOP_MS;
   for (const step of steps.toReversed()) {
     const stopped = Promise.resolve(step.stop?.({ ...request, drainMs })).then(() => true);
-    const isDone = await (request.host ? stopped : within(Math.max(LATE_STEP_MS, deadlineMs - performance.now()), stopped));
+    let isDone = await within(request.host ? STOP_MS : Math.max(LATE_STEP_MS, deadlineMs - performance.now()), stopped);
+    while (isDone === undefined && request.host && (step.hasOwnDeadline || !hasStalledDisk())) isDone = await within(STOP_MS, stopped);
     if (isDone === undefined) log.warn({ step: step.constructor.name }, 'stopping without waiting longer for background work');
   }
 }
@@ -212,6 +219,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => nest.get(Participants).register(changeParticipants(nest)) },
     { start: () => nest.get(InterruptedUpdates).expect(journal.list('instance-update')) },
     nest.get(Patches),
+    // Before the mounts, so that the waits for stalled disks overlap.
+    nest.get(StallWatch),
     nest.get(PoolMounts),
     nest.get(PoolsReconciler),
     { start: () => recovery.ofKinds(...VOLUME_RECORDS) },
@@ -298,6 +307,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
 
     // The steps below stop while the API is still served.
     {
+      hasOwnDeadline: true,
       async stop({ host }) {
         if (host) {
           nest.get(InstanceRuntime).isHostStopping = true;
@@ -322,6 +332,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(EvacuationService),
     {
       start: () => rebalancer.start(),
+      hasOwnDeadline: true,
       async stop({ host, force, drainMs }) {
         // The rebalancer waits for its move, which the drain may have to cancel.
         const rebalanced = rebalancer.stop();
@@ -339,7 +350,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(OperationHistory),
     nest.get(Notifier),
     { start: () => nest.get(InterruptedUpdates).startAgain(lifecycle.stopping) },
-    { start: () => nest.get(LatePools).start(lifecycle.stopping) },
+    { start: () => nest.get(LatePools).start(lifecycle.stopping, (pool) => nest.get(DaemonStorageService).followPool(pool)) },
     {
       start: () =>
         void lifecycle.autostarts(autostart.startAll(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),

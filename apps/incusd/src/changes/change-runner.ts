@@ -3,9 +3,12 @@ import { Fault, faultFrom } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { OrderedLocks } from './ordered-locks.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
+import { refusalOf } from '../stalls.js';
 import { Journal } from './journal.js';
 import { describe, type JournalRecord, moveSubject, type Subject, subjectsOf, placeOf } from './records.js';
 import { blockingRename, type Failure, Recovery, unfinished } from './recovery.js';
@@ -26,7 +29,7 @@ export const isUnknownOutcome = (error: unknown): boolean => error instanceof Fa
 
 /** Whether a failed step may have left an effect. */
 export const leftEffects = (error: unknown): boolean =>
-  isUnknownOutcome(error) || (error instanceof Fault && error.detail['leftBehind'] !== undefined);
+  isUnknownOutcome(error) || isLaneFault(error) || (error instanceof Fault && error.detail['leftBehind'] !== undefined);
 
 /** No lock of an instance covers a name that is about to be taken or freed. */
 const namesOf = (record: JournalRecord): readonly Subject[] =>
@@ -43,6 +46,9 @@ function blocks(pending: JournalRecord, wanted: JournalRecord): boolean {
   if (pending.replaces !== undefined) return true;
   return 'snapshot' in wanted ? snapshotsOf(wanted).includes(pending.snapshot) : !/-(restore|update)$/.test(wanted.kind);
 }
+
+const poolsOf = (records: readonly JournalRecord[]): Set<string> =>
+  new Set(records.flatMap((record) => ('volume' in record || 'bucket' in record ? [placeOf(record).pool] : [])));
 
 const nounOf = ({ kind }: JournalRecord): string => (kind.endsWith('snapshot') ? 'snapshot' : kind.replace('-creation', ''));
 
@@ -65,6 +71,8 @@ export class ChangeRunner {
    */
   async run(steps: readonly Step[], commit?: Commit): Promise<void> {
     const [records, removed] = [steps.flatMap((step) => step.records ?? []), steps.flatMap((step) => step.removes ?? [])];
+    // In a stalled pool, a change fails before it has any effect.
+    for (const pool of poolsOf([...records, ...removed])) await lanes.ofPool(pool)?.ready();
     // A new volume must not be taken for the one that an earlier move left under its name.
     await this.requireRecovered(records.flatMap((record) => (record.kind === 'instance-creation' ? [moveSubject(record.volume)] : [])));
     await this.names.runAll([...records, ...removed].flatMap(namesOf), async () => {
@@ -173,7 +181,9 @@ export class ChangeRunner {
     try {
       if (apply !== undefined) await Undo.run(apply);
     } catch (error) {
-      for (const record of leftEffects(error) ? records : []) {
+      // The step's own cleanup may have been refused, whatever its error says.
+      const isStalled = refusalOf(records.map(placeOf)) !== undefined;
+      for (const record of isStalled || leftEffects(error) ? records : []) {
         unused.delete(record);
         await this.recovery.storeOutcome(record, false);
       }

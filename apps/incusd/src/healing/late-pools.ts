@@ -18,11 +18,12 @@ export class LatePools {
     @Log private readonly log: Log,
   ) {}
 
-  start(stopping: AbortSignal): void {
+  /** @param prepare Runs before the other steps. */
+  start(stopping: AbortSignal, prepare: (pool: string) => Promise<void>): void {
     this.mounts.retryUnavailable((pool) => {
-      this.catchUp(pool, stopping).catch((error: unknown) =>
-        this.log.error({ err: error, pool }, 'could not start the instances of a pool'),
-      );
+      prepare(pool)
+        .then(() => this.catchUp(pool, stopping))
+        .catch((error: unknown) => this.log.error({ err: error, pool }, 'could not start the instances of a pool'));
     });
   }
 

@@ -15,6 +15,7 @@ import { SnapshotAges } from './facts/snapshot-ages.js';
 import { Workload } from './facts/workload.js';
 import { HealthController } from './health.controller.js';
 import { HealthService } from './health.service.js';
+import { StallWatch } from './facts/stall-watch.js';
 
 @Module({
   imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule, ProtectionModule],
@@ -29,6 +30,7 @@ import { HealthService } from './health.service.js';
     OwnFacts,
     PoolUsage,
     SnapshotAges,
+    StallWatch,
     Workload,
   ],
   exports: [Credentials, HealthService, InstanceTroubles, OwnFacts, Workload],

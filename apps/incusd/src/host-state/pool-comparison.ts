@@ -16,6 +16,7 @@ import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { StoreOf } from '../store.port.js';
 import { type Difference, found, uncompared } from './difference.js';
 import { objectName } from '../access/object-name.js';
+import { unlessStalled } from '../stalls.js';
 
 /** A pool that hangs must not keep the others from being compared. */
 const ANSWER_MS = 60_000;
@@ -53,7 +54,7 @@ export class PoolComparison {
     const differences: Difference[] = [];
     for (const name of this.mounts.namesWithVolumes) {
       try {
-        differences.push(...(await this.confirmed(this.mounts.usable(name), withShared)));
+        differences.push(...(await unlessStalled([{ pool: name }], () => this.confirmed(this.mounts.usable(name), withShared))));
       } catch (error) {
         differences.push(uncompared({ area: 'pool', object: `pool ${quote(name)}` }, error));
       }

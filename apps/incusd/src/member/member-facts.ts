@@ -32,6 +32,17 @@ export interface PoolFacts {
   readonly usage: Probed<{ readonly space: Usage; readonly inodes: Usage }>;
 }
 
+/** A pool, a share or a device that does not answer. */
+export interface StallFacts {
+  /** `pool`, or a kind whose name is a path. */
+  readonly kind: string;
+  readonly name: string;
+  readonly silentMs: number;
+  /** The first of those that use it. */
+  readonly instances: readonly { readonly project: string; readonly name: string }[];
+  readonly instanceCount: number;
+}
+
 export interface InstanceTrouble {
   readonly project: string;
   readonly name: string;
@@ -53,6 +64,8 @@ export interface OverdueSnapshot {
 /** The objects on one member. Reading them writes nothing and asks no other member. */
 export interface WorkloadFacts {
   readonly pools: readonly PoolFacts[];
+  /** Absent before 0.4.0. */
+  readonly stalls?: readonly StallFacts[];
   readonly failures: readonly ApplyFailure[];
   readonly instances: readonly InstanceTrouble[];
   /** Instances whose health check fails. */

@@ -1,4 +1,5 @@
 import { Fault, publicMessageOf } from '@incus/base/fault.js';
+import { type Disk, unlessStalled } from '../stalls.js';
 import type { OperationsService } from './operations.service.js';
 
 /** What a scheduler found to do at one time, such as all backups that have expired. */
@@ -8,6 +9,8 @@ export interface ScheduledWork<T> {
   readonly project: (item: T) => string;
   /** Names an item in the error: `web1/snap0`. */
   readonly name: (item: T) => string;
+  /** An item whose disk is stalled fails, so that the others and the next round do not wait for it. */
+  readonly disks?: (item: T) => readonly Disk[];
   readonly work: (item: T, signal: AbortSignal) => Promise<void>;
   /** Aborted when the daemon stops: the item in progress is finished, the others are left for the next start. */
   readonly stopping: AbortSignal;
@@ -19,7 +22,7 @@ export interface ScheduledWork<T> {
  */
 export async function runScheduled<T>(
   operations: OperationsService,
-  { description, items, project, name, work, stopping }: ScheduledWork<T>,
+  { description, items, project, name, disks, work, stopping }: ScheduledWork<T>,
 ): Promise<void> {
   if (items.length === 0) return;
   const operation = operations.begin(undefined, {
@@ -29,7 +32,9 @@ export async function runScheduled<T>(
       const failures: { readonly line: string; readonly error: unknown }[] = [];
       const runItem = async (item: T): Promise<void> => {
         if (stopping.aborted) return;
-        await work(item, signal).catch((error: unknown) => void failures.push({ line: `${name(item)}: ${publicMessageOf(error)}`, error }));
+        await unlessStalled(disks?.(item) ?? [], () => work(item, signal)).catch(
+          (error: unknown) => void failures.push({ line: `${name(item)}: ${publicMessageOf(error)}`, error }),
+        );
       };
       await Promise.all(
         [...new Set(items.map(project))].map(async (owner) => {

@@ -1,6 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import type { Caller } from '../access/caller.js';
 import { clock } from '../clock.js';
+import { type Disk, onStall, stallOf } from '../stalls.js';
 import { hasShare, SLOW_WORK, type WorkKind, type WorkLimits } from './slow-work.js';
 
 export interface WorkOrder {
@@ -8,6 +9,8 @@ export interface WorkOrder {
   readonly owner: string;
   /** Ends the wait. */
   readonly signal?: AbortSignal | undefined;
+  /** What the task needs. If one is stalled, the task is refused, or gives up its slot if it has begun. */
+  readonly disks?: readonly Disk[];
   /** It goes before its owner's other tasks. */
   readonly isUrgent?: boolean;
   /** A queue of its own, whose number of slots an administrator has set. One owner may use them all. */
@@ -88,9 +91,14 @@ export class WorkScheduler {
       isHeld = false;
     };
     const timer = limits.heldMs === undefined ? undefined : clock.after(limits.heldMs, release);
+    const { disks = [] } = order;
+    const unwatch = onStall(disks, release);
     try {
+      const stall = stallOf(disks);
+      if (stall !== undefined) throw stall;
       return await work();
     } finally {
+      unwatch();
       clearTimeout(timer);
       release();
     }

@@ -23,7 +23,7 @@ export interface InstanceState {
   started_at: string;
   /** Virtual machines only. Extension `instances_state_os_info`. */
   os_info: InstanceStateOSInfo | null;
-  /** Not of Incus. Why a running VM is paused or fails, and what to do. Absent while it works. */
+  /** Not of Incus. Why a running VM is paused or fails, or which disk of an instance does not answer, and what to do. Absent while it works. */
   x_problem?: string;
   /** Not of Incus. Absent unless the instance runs and has a health check. Extension `x_health_checks`. */
   x_health?: InstanceHealth;

@@ -47,6 +47,10 @@ export class BucketExportKind implements ExportKind<BucketRecord> {
     return bucketAddress(bucket);
   }
 
+  pool({ pool }: BucketRecord): string {
+    return pool;
+  }
+
   shown({ pool, project, name }: BucketRecord): string {
     return `${pool}/${project}/${name}`;
   }

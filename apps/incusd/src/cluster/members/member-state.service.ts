@@ -9,6 +9,7 @@ import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoragePoolsService } from '../../storage/pools/storage-pools.service.js';
 import { StoreOf } from '../../store.port.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { ifAnswering } from '../../stalls.js';
 
 /** `GET /1.0/cluster/members/{name}/state`. */
 @Injectable()
@@ -33,7 +34,8 @@ export class MemberStateService {
   /** Empty for a pool whose servers do not answer. */
   private async poolState(pool: string): Promise<[string, StoragePoolState][]> {
     try {
-      return [[pool, await this.pools.resources(pool)]];
+      const state = await ifAnswering(pool, () => this.pools.resources(pool));
+      return state === undefined ? [] : [[pool, state]];
     } catch (error) {
       if (error instanceof Fault && error.kind === 'unavailable') return [];
       throw error;

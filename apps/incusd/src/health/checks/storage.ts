@@ -3,9 +3,9 @@ import type { HealthSeverity } from '@incus/api/cluster/health.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { formatByteSizeIec } from '@incus/api/values/units.js';
 import { link } from '../../access/caller.js';
-import type { PoolFacts, Usage } from '../../member/member-facts.js';
+import type { PoolFacts, StallFacts, Usage } from '../../member/member-facts.js';
 import type { Member } from '../facts/cluster-facts.js';
-import { type Check, duration, type Finding, incus, ofEachMember, onHost } from './check.js';
+import { type Check, duration, type Finding, incus, named, ofEachMember, onHost } from './check.js';
 
 /** As in the alerts. */
 const NEARLY_FULL = 0.9;
@@ -55,11 +55,25 @@ function diskSpeed({ name, answer }: Member): Finding[] {
   return [{ severity: 'warning', message: `The disk of the database is slow: a write takes ${Math.round(writeMs)} ms`, ...remedy }];
 }
 
-export const pools: Check = ofEachMember((own, { name: member }) =>
-  own.pools.flatMap((pool) =>
-    poolFindings(pool, member).map((found) => ({ ...found, entity_url: link('default', 'storage-pools', pool.name) })),
-  ),
-);
+export const pools: Check = ofEachMember(({ pools: all, stalls = [] }, { name: member }) => [
+  ...stalls.map((stall) => stallFinding(stall, member)),
+  ...all
+    .filter(({ name }) => !stalls.some((stall) => stall.kind === 'pool' && stall.name === name))
+    .flatMap((pool) => poolFindings(pool, member).map((found) => ({ ...found, entity_url: link('default', 'storage-pools', pool.name) }))),
+]);
+
+function stallFinding({ kind, name, silentMs, instances, instanceCount }: StallFacts, member: string): Finding {
+  const subject = `${kind === 'pool' ? 'Storage pool' : 'The storage at'} ${quote(name)}`;
+  const more = instanceCount > instances.length ? ` and ${instanceCount - instances.length} more` : '';
+  const users = `. Instances on it: ${instances.map((one) => named(one.name, one.project)).join(', ')}${more}`;
+  return {
+    severity: 'critical',
+    message: `${subject} has not answered for ${duration(silentMs)}${instanceCount > 0 ? users : ''}`,
+    advice: `Check its disks or its file server ${onHost(member)}. The daemon uses it again as soon as it answers`,
+    commands: [KERNEL_ERRORS],
+    ...(kind === 'pool' && { entity_url: link('default', 'storage-pools', name) }),
+  };
+}
 
 function poolFindings({ name, usage }: PoolFacts, member: string): Finding[] {
   const subject = `Storage pool ${quote(name)}`;

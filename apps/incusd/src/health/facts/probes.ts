@@ -9,11 +9,10 @@ interface Flight<T> {
 }
 
 /**
- * Runs measurements that may hang, such as `statfs` on a dead NFS server. Such a call cannot be cancelled, and holds one of the four
- * threads that all file access of the daemon shares.
+ * Runs measurements that may hang, such as `statfs` on a dead NFS server. Such a call cannot be cancelled.
  *
  * 1. Each key has at most one measurement under way; later callers share it.
- * 2. At most `lanes` measurements run at once.
+ * 2. At most `slots` measurements run at once.
  * 3. Nobody waits longer than `patienceMs` after the first caller asked.
  */
 export class Probes<T> {
@@ -21,7 +20,7 @@ export class Probes<T> {
   private readonly queue: (() => void)[] = [];
 
   constructor(
-    private lanes: number,
+    private slots: number,
     private readonly patienceMs: number,
   ) {}
 
@@ -37,7 +36,7 @@ export class Probes<T> {
   private begin(key: string, measure: () => Promise<T>): Flight<T> {
     const progress: Flight<T>['progress'] = {};
     const fly = async (): Promise<Probed<T>> => {
-      await (this.lanes-- > 0 ? undefined : new Promise<void>((resolve) => this.queue.push(resolve)));
+      await (this.slots-- > 0 ? undefined : new Promise<void>((resolve) => this.queue.push(resolve)));
       progress.begunAtMs = performance.now();
       try {
         return { state: 'done', value: await measure() };
@@ -45,7 +44,7 @@ export class Probes<T> {
         return { state: 'failed', reason: messageOf(error) };
       } finally {
         this.flights.delete(key);
-        this.lanes++;
+        this.slots++;
         this.queue.shift()?.();
       }
     };

@@ -23,6 +23,7 @@ export class Workload {
   async read(): Promise<WorkloadFacts> {
     return {
       pools: await this.pools.read(),
+      stalls: this.pools.stalls(),
       failures: [...this.poolsReconciler.failed, ...this.networksReconciler.failed, ...this.aclsReconciler.failed],
       instances: this.instances.read(),
       unhealthy: this.instances.unhealthy(),

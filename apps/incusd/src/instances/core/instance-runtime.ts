@@ -18,6 +18,7 @@ import { dependentsSubject, instanceSubject } from '../../changes/records.js';
 import { Recovery } from '../../changes/recovery.js';
 import { instanceMoved } from '../../member/instance-moved.js';
 import { StoreOf } from '../../store.port.js';
+import { type Disk, disksOf, silenceOf } from '../../stalls.js';
 
 interface Running {
   readonly handle: InstanceHandle;
@@ -49,6 +50,9 @@ export type Activity =
 
 /** These interrupt a backup or replication that reads the instance's disks, instead of being refused. */
 const URGENT: readonly Activity[] = ['start', 'restart', 'delete', 'move'];
+
+/** These may end what other work has begun, so they also wait for a holder whose disk is stalled. */
+const CONCLUDING: readonly Activity[] = ['stop', 'freeze', 'move'];
 
 /** These replace or remove the files that an export reads. */
 const REPLACING: readonly Activity[] = ['restore', 'delete', 'move'];
@@ -151,12 +155,16 @@ export class InstanceRuntime {
         this.activities.delete(id);
       }
     };
+    const disks = (): Disk[] => disksOf(this.store.readNow((view) => findInstanceById(view, id)));
     const busy = (): Fault | undefined => {
       const holder = this.activities.get(id) ?? activity;
       // Writing backup.yaml is short background work, so the request keeps waiting.
-      return holder === 'describe' ? undefined : new Fault('internal', `Instance is busy running a "${holder}" operation`);
+      return holder === 'describe'
+        ? undefined
+        : (silenceOf(disks()) ?? new Fault('internal', `Instance is busy running a "${holder}" operation`));
     };
-    return this.locks.run(id, locked, lockWait({ timeoutMs }, busy));
+    const mayGiveUp = timeoutMs !== undefined || !CONCLUDING.includes(activity);
+    return this.locks.run(id, locked, lockWait({ timeoutMs, disks: mayGiveUp ? disks : undefined }, busy));
   }
 
   /** Like {@link exclusive}, with the usual limit on the wait. */

@@ -11,6 +11,7 @@ import {
 } from '@incus/db/repositories/instances/instance-descriptions.repository.js';
 import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { clock } from '../../clock.js';
 import { within } from '../../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -207,9 +208,15 @@ export class DescriptionKeeper {
     const write = async (): Promise<void> => {
       if (!(await this.writer.write(id))) this.hasFailed = true;
     };
-    const writing = this.runtime.exclusive(id, 'describe', write).then(() => true);
-    if (await within(STALLED_MS, writing)) return;
     const pool = this.writer.poolOf(id);
+    // Without the lock, which a stop or a change of the configuration needs also while the pool is stalled.
+    const writing = untilWritable(pool).then(async () => {
+      if (this.isStopping) this.hasFailed = true;
+      else if (this.runtime.isBusy(id)) this.postpone(id, this.runtime.untilFree(id));
+      else await this.runtime.exclusive(id, 'describe', write);
+      return true;
+    });
+    if (await within(STALLED_MS, writing)) return;
     const ended = writing.catch((error: unknown) => this.report(id, error)).then(() => this.stalled.delete(pool));
     this.stalled.set(pool, ended);
   }
@@ -229,6 +236,10 @@ export class DescriptionKeeper {
     });
     this.postponed.set(id, free);
   }
+}
+
+async function untilWritable(pool: string): Promise<void> {
+  if (pool !== '') await lanes.ofPool(pool)?.probe([]);
 }
 
 type Row = Readonly<Record<string, unknown>>;

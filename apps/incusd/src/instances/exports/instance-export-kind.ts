@@ -20,6 +20,7 @@ import { BACKUP_EVENTS } from '../listing/backup-render.js';
 import { foldKeys, withKeys } from './portable-keys.js';
 import { DependentArchives, type PackedDependents } from '../../storage/dependents/dependent-archives.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { rootVolumeOf } from '../core/root-volume.js';
 import { describeReferences } from './export-references.js';
 
 /** How the archives of each type are laid out. */
@@ -56,6 +57,10 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
 
   place({ project, name }: InstanceRecord): ExportPlace {
     return instancePlace(instanceKey(project, name));
+  }
+
+  pool(instance: InstanceRecord): string {
+    return rootVolumeOf(instance).pool;
   }
 
   shown({ project, name }: InstanceRecord): string {

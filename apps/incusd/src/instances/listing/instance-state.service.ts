@@ -7,6 +7,7 @@ import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { HealthMonitor } from '../health-checks/health-monitor.js';
 import { GuestProblems } from '../guest/guest-problems.js';
+import { disksOf, silenceOf } from '../../stalls.js';
 import { GuestStates } from './guest-states.js';
 
 /** `GET /1.0/instances/{name}/state`. */
@@ -22,7 +23,8 @@ export class InstanceStateService {
 
   async state(instance: InstanceRecord): Promise<InstanceState> {
     const state = await this.guests.of(instance, await this.disk(instance));
-    const [problem, health] = [this.problems.textOf(instance.id), this.health.of(instance.id)];
+    const problem = this.problems.textOf(instance.id) ?? silenceOf(disksOf(instance))?.message;
+    const health = this.health.of(instance.id);
     return { ...state, ...(problem !== undefined && { x_problem: problem }), ...(health !== undefined && { x_health: health }) };
   }
 

@@ -52,7 +52,7 @@ export class ImagePostService {
       case 'snapshot':
         demandInstanceFiles(caller, caller.project, source.name);
         return (operation, signal) =>
-          this.operations.scheduler.run('archive', { owner: caller.project, signal }, () =>
+          this.operations.scheduler.run('archive', { owner: caller.project, signal, disks: this.publishing.disksOf(caller, source) }, () =>
             this.publishing.publish(caller, post, source, operation, signal),
           );
       case 'image':

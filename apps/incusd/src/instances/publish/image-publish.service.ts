@@ -8,7 +8,7 @@ import { splitSnapshotName } from '@incus/api/values/names.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { isUnsetTimestamp } from '@incus/api/values/time.js';
 import { getInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
-import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstance, getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -33,6 +33,8 @@ import { ImageIntake } from '../../images/image-intake.js';
 import { timeOfSeconds } from '../../images/image-render.js';
 import { countWritten } from '@incus/drivers/image/archive/disk-room.js';
 import type { DiskClaim } from '../../storage/core/disk-claims.js';
+import type { Disk } from '../../stalls.js';
+import { rootVolumeOf } from '../core/root-volume.js';
 
 /** Progress is announced at most this often, in milliseconds. */
 const PROGRESS_INTERVAL_MS = 1_000;
@@ -48,6 +50,11 @@ export class ImagePublishService {
     @Inject(ImageFileStore) private readonly files: ImageFileStore,
     @Inject(ImageIntake) private readonly intake: ImageIntake,
   ) {}
+
+  disksOf({ project }: Caller, { name }: ImagesPostSource): Disk[] {
+    const instance = this.store.readNow((view) => findInstance(view, project, splitSnapshotName(name).parent));
+    return instance === undefined ? [] : [rootVolumeOf(instance)];
+  }
 
   async publish(caller: Caller, post: ImagesPost, source: ImagesPostSource, operation: Operation, signal: AbortSignal): Promise<void> {
     const { name } = source;

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
@@ -8,6 +9,7 @@ import { driverRef } from '../core/driver-ref.js';
 import { Balloons } from '../guest/balloons.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
+import { disksOf, untilAnswering } from '../../stalls.js';
 
 /** How many instances are probed in parallel. A hung one takes seconds, and must not hold up the others. */
 const FOUND_AT_ONCE = 32;
@@ -36,7 +38,11 @@ export class GuestDiscovery {
   /** At the start of the daemon. Also removes saved states that the previous daemon left incomplete. */
   async findAtStartup(instances: readonly InstanceRecord[]): Promise<void> {
     await atOnce(instances, FOUND_AT_ONCE, async (instance) => {
-      await this.findAgain(instance);
+      await this.findAgain(instance).catch((error: unknown) => {
+        if (!isLaneFault(error)) throw error;
+        this.log.warn({ err: error, instance: instance.name }, 'could not find out whether an instance runs; asking again');
+        this.findLater(instance);
+      });
       await this.memory.removeLeftover(instance).catch((error: unknown) =>
         // Its pool may be unavailable. The next start of the instance removes it as well.
         this.log.warn({ err: error, instance: instance.name }, 'could not remove an incomplete saved state'),
@@ -71,6 +77,17 @@ export class GuestDiscovery {
     }
     this.log.warn({ instance: instance.name, project: instance.project }, 'instance does not respond; asking again');
     this.probeLater(instance);
+  }
+
+  /** For an instance whose disk is stalled. Neither a start nor a rename can succeed before that disk answers. */
+  private findLater(instance: InstanceRecord): void {
+    const find = async (): Promise<void> => {
+      await untilAnswering(disksOf(instance));
+      await this.runtime.exclusive(instance.id, 'stop', async () => {
+        if (!this.runtime.isRunning(instance.id)) await this.findAgain(instance);
+      });
+    };
+    find().catch((err: unknown) => this.log.error({ err, instance: instance.name }, 'could not find out whether an instance runs'));
   }
 
   /** The rest of the daemon does not wait for an instance that hangs. */

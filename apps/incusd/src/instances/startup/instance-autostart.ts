@@ -3,6 +3,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { startsWithServer } from '@incus/api/instances/autostart.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { DriverFactsService } from '../../drivers/driver-facts.service.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -12,6 +13,8 @@ import { isStartProtected } from '../core/security-keys.js';
 import { MoveEnds } from '../migration/ends/move-ends.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
+import { disksOf, silenceOf, unlessStalled, untilAnswering, untilStalled } from '../../stalls.js';
+import { within } from '../../deadline.js';
 import { BootOrder } from './boot-order.js';
 
 /** Starts this member's instances with the daemon, and stops them with the host, in the order of their priorities. */
@@ -37,7 +40,7 @@ export class InstanceAutostart {
     // The stop waits for a start that is under way.
     const running = this.order.instances().filter(({ id }) => this.runtime.isRunning(id) || /start$/.test(this.runtime.activity(id) ?? ''));
     await this.order.stop(running, (instance) =>
-      this.power.stopForHost(instance).catch((error: unknown) => this.log.error({ err: error }, 'could not stop an instance')),
+      this.stopWithHost(instance).catch((error: unknown) => this.log.error({ err: error }, 'could not stop an instance')),
     );
   }
 
@@ -70,13 +73,34 @@ export class InstanceAutostart {
 
   private async startWithHost(instance: InstanceRecord, stopping: AbortSignal): Promise<void> {
     try {
-      await this.power.startAgain(undefined, instance, stopping);
+      await unlessStalled(disksOf(instance), () => this.power.startAgain(undefined, instance, stopping));
       this.warnings.resolve({ kind: 'autostartFailure', entity: { type: 'instance', id: instance.id } });
     } catch (error) {
       this.failed.add(instance.id);
       this.log.error({ err: error, instance: instance.name, project: instance.project }, 'could not start instances automatically');
       this.warnings.report({ kind: 'autostartFailure', message: messageOf(error), entity: { type: 'instance', id: instance.id } });
+      if (silenceOf(disksOf(instance)) === undefined) return;
+      this.startAfterStall(instance, stopping).catch((err: unknown) => this.log.error({ err }, 'could not start instances automatically'));
     }
+  }
+
+  /** The first attempt may still succeed. */
+  private async startAfterStall(instance: InstanceRecord, stopping: AbortSignal): Promise<void> {
+    const { id } = instance;
+    await untilAnswering(disksOf(instance));
+    await this.runtime.untilFree(id);
+    if (stopping.aborted) return;
+    if (this.runtime.isRunning(id)) this.warnings.resolve({ kind: 'autostartFailure', entity: { type: 'instance', id } });
+    else await this.startThose((one) => one.id === id && this.failed.delete(id), stopping);
+  }
+
+  /** A guest that waits for a stalled disk cannot be killed, and must not keep the other guests from a clean stop. */
+  private async stopWithHost(instance: InstanceRecord): Promise<void> {
+    const stopped = this.power.stopForHost(instance).then(() => true);
+    await untilStalled(disksOf(instance), stopped).catch(async (error: unknown) => {
+      const graceMs = 1000 * Number(instance.expandedConfig['boot.host_shutdown_timeout'] || 30);
+      if (!isLaneFault(error) || !(await within(graceMs, stopped))) throw error;
+    });
   }
 
   /** Drivers run their programs for this, so the start of the daemon does not wait for it. */

@@ -8,6 +8,7 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { Log } from '../../log.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../store.port.js';
+import { ifAnswering } from '../../stalls.js';
 import { ReplicaLocks } from './replica-locks.js';
 import { Spares } from './spares.js';
 import { DIVERGED, snapshotLabel } from './volume-trees.js';
@@ -49,7 +50,7 @@ export class ReplicaSweeper {
   /** Must be called while holding the row's lock. A row without an instance is deleted after its trees. */
   async sweep(row: ReplicaRecord): Promise<void> {
     if (row.state !== 'copy') return;
-    const trees = await this.treesOf(row.key);
+    const { trees, isComplete } = await this.treesOf(row.key);
     // Before the rows are read: a mark that is no longer being sent is in its row by then.
     const sending = [...this.sending].filter(([, key]) => key === row.key).map(([mark]) => mark);
     const plan = await this.store.read((view) => {
@@ -62,7 +63,7 @@ export class ReplicaSweeper {
     if (plan !== undefined && row.takenAt !== undefined && !trees.some(({ label }) => label === row.mark)) return;
     for (const tree of trees)
       if (!sending.includes(tree.label) && (plan === undefined || !this.isNeeded(tree, row, plan))) await tree.remove();
-    if (plan !== undefined || sending.length > 0 || !this.mounts.names.every((pool) => this.mounts.isAvailable(pool))) return;
+    if (plan !== undefined || sending.length > 0 || !isComplete) return;
     this.spares.forget(row.key);
     await this.store.transaction(async (tx) => deleteReplica(tx, row.id));
   }
@@ -77,17 +78,20 @@ export class ReplicaSweeper {
     return label === this.spares.of(row.key).get(volumeId)?.label || volume.snapshots.some(({ id }) => snapshotLabel(id) === label);
   }
 
-  private async treesOf(key: string): Promise<Found[]> {
+  private async treesOf(key: string): Promise<{ readonly trees: Found[]; readonly isComplete: boolean }> {
     const found: Found[] = [];
+    let isComplete = this.mounts.names.every((pool) => this.mounts.isAvailable(pool));
     for (const pool of this.mounts.names.filter((name) => this.mounts.isUsable(name))) {
       const { driver, spec } = this.mounts.usable(pool);
       const { replicas } = driver;
       if (replicas === undefined || isSharedPool(spec)) continue;
-      for (const tree of await replicas.list(spec)) {
+      const listed = await ifAnswering(pool, () => replicas.list(spec));
+      if (listed === undefined) isComplete = false;
+      for (const tree of listed ?? []) {
         const name = parseReplicaName(tree.diskName);
         if (name?.key === key) found.push({ ...name, pool, remove: () => replicas.remove(spec, tree) });
       }
     }
-    return found;
+    return { trees: found, isComplete };
   }
 }

@@ -3,12 +3,14 @@ import { messageOf } from '@incus/base/fault.js';
 import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
+import { disksOf, unlessStalled } from '../../stalls.js';
 import { CopyUpdates } from './copy-updates.js';
 import { isPauseTooLong } from './guest-views.js';
 import { ReplicaRows, rowChanges } from './replica-rows.js';
@@ -103,7 +105,9 @@ export class ReplicationScheduler {
 
   private async run(job: Job): Promise<void> {
     const begunMs = performance.now();
-    const outcome = await this.updates.update(job.instanceId, job.target, { signal: this.stopped.signal }).then(
+    const disks = disksOf(this.store.readNow((view) => findInstanceById(view, job.instanceId))).filter(({ pool }) => pool);
+    const update = () => this.updates.update(job.instanceId, job.target, { signal: this.stopped.signal });
+    const outcome = await unlessStalled(disks, update).then(
       () => 'done' as const,
       (error: unknown) => {
         // The error of a transfer is in its row. Others, such as a lost quorum, pass by themselves.

@@ -42,6 +42,7 @@ import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/st
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { ChangeRunner } from '../../changes/change-runner.js';
 import { effect, shownVolume } from '../../changes/participant.js';
+import { ifAnswering } from '../../stalls.js';
 
 /** What the ETag of a volume covers, in Incus' order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
@@ -97,8 +98,10 @@ export class StorageVolumesService {
         throw explainMissing(view, caller, named, cause);
       }
     });
-    const { driver, spec } = this.mounts.usable(volume.pool);
-    const used = await driver.volumes.usageBytes(spec, refOf(volume));
+    const used = await ifAnswering(volume.pool, () => {
+      const { driver, spec } = this.mounts.usable(volume.pool);
+      return driver.volumes.usageBytes(spec, refOf(volume));
+    });
     if (used === undefined) return { usage: null };
     return { usage: { used, total: await this.store.read((view) => rootSizeBytes(view, volume)) } };
   }

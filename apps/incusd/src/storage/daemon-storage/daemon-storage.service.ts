@@ -70,8 +70,19 @@ export class DaemonStorageService {
 
   /** Call after the pools are mounted. Repairs an interrupted move and creates the standard directories. */
   async start(): Promise<void> {
+    await this.prepare(FOLDERS);
+    await this.recovery.ofKinds('daemon-storage-move');
+  }
+
+  /** For a pool that has become available while the daemon serves requests. */
+  async followPool(pool: string): Promise<void> {
+    for (const folder of FOLDERS)
+      if (this.local.config()[KEYS[folder]]?.startsWith(`${pool}/`)) await this.folders.closed(folder, () => this.prepare([folder]));
+  }
+
+  private async prepare(folders: readonly DaemonFolder[]): Promise<void> {
     const config = this.local.config();
-    for (const folder of FOLDERS) {
+    for (const folder of folders) {
       const volume = config[KEYS[folder]] ?? '';
       try {
         await (volume === '' ? this.comeHome(folder) : this.linkTo(folder, volume));
@@ -80,7 +91,6 @@ export class DaemonStorageService {
         this.log.error({ err: error, folder, volume }, 'could not use the volume of a daemon directory');
       }
     }
-    await this.recovery.ofKinds('daemon-storage-move');
   }
 
   /** @param target POOL/VOLUME; empty: the directory itself. `source` likewise. */

@@ -36,6 +36,8 @@ export interface ExportKind<O extends ExportOwner = ExportOwner> {
   /** As it is now. @throws Fault `not-found` */
   owner(view: View, ownerId: number): O;
   place(owner: O): ExportPlace;
+  /** The pool of the owner itself. */
+  pool(owner: O): string;
   /** Whether the owner goes to a different member without its backups. Their records then stay although their files are missing. */
   changesMember?(owner: O): boolean;
   /** The member that keeps the file of a new backup, if the owner belongs to no member. */

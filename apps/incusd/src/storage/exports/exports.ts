@@ -76,7 +76,7 @@ export class Exports {
         description: kind.texts.create,
         run: async (operation, signal) => {
           try {
-            await this.operations.scheduler.run('archive', { owner: caller.project, signal }, () =>
+            await this.operations.scheduler.run('archive', { owner: caller.project, signal, disks: [{ pool: kind.pool(owner) }] }, () =>
               this.make(caller, kind, owner.id, { ...post, name }, operation, signal),
             );
           } catch (error) {

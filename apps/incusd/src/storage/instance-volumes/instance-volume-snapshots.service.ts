@@ -26,6 +26,7 @@ import { configOf, limitsOf } from './instance-volumes.service.js';
 import { StoreOf } from '../../store.port.js';
 import { requireCountedSize } from '../core/counted-size.js';
 import { DependentSnapshots } from '../dependents/dependent-snapshots.js';
+import { ifAnswering } from '../../stalls.js';
 
 const refOf = (volume: InstanceVolume): VolumeRef => ({ type: volume.type, diskName: volume.key });
 const snapshotRef = (volume: InstanceVolume, snapshot: string): SnapshotRef => ({ ...refOf(volume), snapshot });
@@ -195,8 +196,10 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     // Any member shows the snapshots of a lost one.
     if (this.store.readNow((view) => findStorageVolume(view, { ...volume, nodeId: this.mounts.memberId(view) })) === undefined)
       return undefined;
+    // A list of all instances must not fail for one pool.
+    if (!this.mounts.isUsable(volume.pool)) return undefined;
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return driver.volumes.usageBytes(spec, snapshotRef(volume, snapshot));
+    return ifAnswering(volume.pool, () => driver.volumes.usageBytes(spec, snapshotRef(volume, snapshot)));
   }
 
   private row(view: View, volume: InstanceVolume, snapshot: string): StorageVolumeSnapshotRecord | undefined {

@@ -36,6 +36,7 @@ import { DependentArrivals } from '../dependents/dependent-arrivals.js';
 import { DependentRemoval } from '../dependents/dependent-removal.js';
 import { type RootVolume, instanceSubject } from '../../changes/records.js';
 import { Recovery } from '../../changes/recovery.js';
+import { ifAnswering } from '../../stalls.js';
 
 const refOf = (volume: Pick<InstanceVolume, 'type' | 'key'>): VolumeRef => ({ type: volume.type, diskName: volume.key });
 
@@ -274,7 +275,7 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   async usageBytes(volume: InstanceVolume): Promise<number | undefined> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return driver.volumes.usageBytes(spec, refOf(volume));
+    return ifAnswering(volume.pool, () => driver.volumes.usageBytes(spec, refOf(volume)));
   }
 
   async delegate(key: VolumeKey): Promise<string | undefined> {

@@ -8,17 +8,24 @@ import type { PoolAnswer } from '@incus/drivers/storage/contract/pools.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import { closeCustomVolumes } from '@incus/drivers/storage/layout/volume-layout.js';
 import { holdsVolumes, needsSurrender, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
 import type { UsablePool } from '../core/usable-pool.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
+import { within } from '../../deadline.js';
+import { silenceOf } from '../../stalls.js';
 import { KnownPools } from './known-pools.js';
 import { PoolLeftovers } from './pool-leftovers.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
 /** Interval between attempts to mount an unavailable pool, whose device may come back. */
 const RETRY_MS = 60_000;
+
+/** The daemon starts without a pool whose mount takes longer, as `zpool import` does on a stalled disk. */
+const MOUNT_MS = 60_000;
 
 const isRemote = ({ driver }: StoragePoolRecord): boolean => STORAGE_DRIVERS.get(driver)?.remote === true;
 
@@ -29,7 +36,11 @@ export class PoolMounts {
   private readonly unavailable = new Map<string, string>();
   /** The pools whose custom volumes were closed to the host's users since they were mounted. */
   private readonly closed = new Set<string>();
+  /** The pools whose mount has begun and not ended. */
+  private readonly mounting = new Set<string>();
   private onMounted = (_pool: string): void => undefined;
+  private hasMetStall = false;
+  private unwatch: (() => void) | undefined;
   private readonly retries = new Loop(
     () => this.mountMissing(),
     (err) => this.log.error({ err }, 'could not mount unavailable storage pools'),
@@ -59,13 +70,14 @@ export class PoolMounts {
    * released: other members would wait for them to expire, and sanlock would reset the host.
    */
   async stop({ host } = { host: false }): Promise<void> {
+    this.unwatch?.();
     void this.retries.stop();
     for (const pool of host ? this.namesToSurrender : []) {
       const { driver, spec } = this.usable(pool);
       await driver.pools.unmount(spec).catch((error: unknown) => this.log.error({ err: error, pool }, 'could not release a storage pool'));
     }
     this.known.unfollow();
-    for (const driver of this.drivers.all) await driver.stop();
+    await Promise.all(this.drivers.all.map((driver) => driver.stop()));
   }
 
   get names(): readonly string[] {
@@ -145,6 +157,8 @@ export class PoolMounts {
     if (pool.status === 'Pending' || pool.localStatus !== 'Created') throw new Fault('unavailable', 'Specified pool is not fully created');
     const driver = this.drivers.find(pool.driver);
     if (driver === undefined || pool.status === 'Errored' || this.unavailable.has(name)) {
+      const silence = silenceOf([{ pool: name }]);
+      if (silence !== undefined) throw silence;
       throw new Fault('unavailable', 'Storage pool is unavailable on this server', {
         pool: name,
         reason: this.unavailable.get(name) ?? pool.status,
@@ -188,13 +202,22 @@ export class PoolMounts {
   }
 
   private async mount(pool: StoragePoolRecord): Promise<void> {
-    if (pool.status !== 'Created' || pool.localStatus !== 'Created') return;
+    if (pool.status !== 'Created' || pool.localStatus !== 'Created' || this.mounting.has(pool.name)) return;
+    this.mounting.add(pool.name);
+    const ended = this.mountNow(pool).then(() => this.mounting.delete(pool.name));
+    if (!(await within(MOUNT_MS, ended))) this.setUnavailable(pool.name, `Its mount has not ended after ${MOUNT_MS / 1000} s`);
+  }
+
+  private async mountNow(pool: StoragePoolRecord): Promise<void> {
     try {
+      await lanes.ofPool(pool.name)?.ready();
       const driver = await this.drivers.require(pool.driver);
       await driver.pools.mount(this.specOf(pool));
       this.setAvailable(pool.name);
       this.log.info({ pool: pool.name }, 'storage pool mounted');
+      this.onMounted(pool.name);
     } catch (error) {
+      this.hasMetStall ||= isLaneFault(error);
       this.setUnavailable(pool.name, messageOf(error));
       this.log.error({ err: error, pool: pool.name }, 'storage pool is unavailable');
     }
@@ -203,6 +226,13 @@ export class PoolMounts {
   /** Tries the unavailable pools again until all are mounted. */
   retryUnavailable(onMounted: (pool: string) => void): void {
     this.onMounted = onMounted;
+    this.unwatch ??= lanes.watch(({ state, kind }) => void (state === 'answering' && kind !== 'guest' && this.retries.now()));
+    // A disk may have come back during the start.
+    if (this.hasMetStall) void this.retries.now();
+    else this.retryLater();
+  }
+
+  private retryLater(): void {
     if (this.unavailable.size > 0) this.retries.after(RETRY_MS);
   }
 
@@ -212,8 +242,7 @@ export class PoolMounts {
       const pool = pools.get(name);
       if (pool === undefined) this.unavailable.delete(name);
       else await this.mount(pool);
-      if (this.isUsable(name)) this.onMounted(name);
     }
-    this.retryUnavailable(this.onMounted);
+    this.retryLater();
   }
 }

@@ -18,6 +18,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
+import { unlessStalled } from '../../stalls.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 
@@ -149,7 +150,7 @@ export class PoolsReconciler {
     const before = this.here.get(pool.name)?.pool;
     if (before !== undefined && !isSame(before.config, pool.config)) {
       const driver = await this.drivers.require(pool.driver);
-      await driver.pools.update(this.mounts.specOf(pool), before.config);
+      await unlessStalled([{ pool: pool.name }], () => driver.pools.update(this.mounts.specOf(pool), before.config));
     }
     this.note(pool);
   }

@@ -36,6 +36,8 @@ import { checkedPoolChange, checkNewPool, requireReachableBuckets, requireUnused
 import { ChangeRunner } from '../../changes/change-runner.js';
 import type { PoolAbilities } from '@incus/api/server/drivers.js';
 import { abilitiesOf } from '@incus/drivers/storage/registry.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import { stallOf, unlessStalled } from '../../stalls.js';
 
 /** The status of a pool that is unusable on the member that answers. */
 const UNAVAILABLE = 'Unavailable';
@@ -88,7 +90,7 @@ export class StoragePoolsService {
 
   async resources(name: string): Promise<ResourcesStoragePool> {
     const { driver, spec } = this.mounts.usable(name);
-    const { space, inodes } = await driver.pools.resources(spec);
+    const { space, inodes } = await unlessStalled([{ pool: name }], () => driver.pools.resources(spec));
     return { space, inodes };
   }
 
@@ -176,6 +178,7 @@ export class StoragePoolsService {
    * The row is marked first, which keeps new volumes out, and goes last: a removal that fails half way can be repeated.
    */
   async remove(caller: Caller, name: string): Promise<void> {
+    if (this.mounts.names.includes(name)) await lanes.ofPool(name)?.ready();
     await this.locks.run(name, async () => {
       const pool = await this.store.transaction(async (tx) => {
         const found = getStoragePool(tx, this.mounts.memberId(tx), name);
@@ -206,6 +209,7 @@ export class StoragePoolsService {
   private render(caller: Caller, view: View, pool: StoragePoolRecord, target = ''): StoragePool {
     const isWhole = this.thisMember.isClustered && target === '';
     const local = this.thisMember.isClustered ? (pool.localStatus ?? 'Unknown') : pool.status;
+    const isAvailable = this.mounts.isAvailable(pool.name) && stallOf([{ pool: pool.name }]) === undefined;
     const users = storagePoolUsers(view, pool).filter((user) => seesPath(caller, user.project, user.path));
     // A caller who may change the pool writes back what it read.
     const isShown =
@@ -216,7 +220,7 @@ export class StoragePoolsService {
       name: pool.name,
       driver: pool.driver,
       used_by: users.map((user) => link(user.project, ...user.path)).sort(),
-      status: isWhole ? pool.status : this.mounts.isAvailable(pool.name) ? local : UNAVAILABLE,
+      status: isWhole ? pool.status : isAvailable ? local : UNAVAILABLE,
       locations: [...pool.locations],
     };
   }

@@ -1,9 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { deleteStorageVolume, findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { countImageRecords } from '@incus/db/repositories/images/images.repository.js';
 import { DEFAULT_PROJECT } from '../../access/caller.js';
 import type { UnpackedImages } from '../core/unpacked-images.port.js';
 import { StoreOf } from '../../store.port.js';
+import { ifAnswering, untilAnswering } from '../../stalls.js';
+import { Log } from '../../log.js';
 import { PoolMounts } from './pool-mounts.js';
 
 @Injectable()
@@ -11,17 +14,33 @@ export class UnpackedImagesService implements UnpackedImages {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Log private readonly log: Log,
   ) {}
 
-  /** An unavailable pool keeps its copy until the pool is deleted or the image is unpacked there again. */
+  /**
+   * A silent pool loses its copy when it answers. An unavailable one keeps it until the pool is deleted or the image is unpacked there
+   * again.
+   */
   async remove(fingerprint: string): Promise<void> {
-    for (const name of this.mounts.names) {
-      if (!this.mounts.isUsable(name)) continue;
-      const { driver, spec } = this.mounts.usable(name);
-      if (driver.buckets !== undefined) continue;
-      await driver.images.delete(spec, fingerprint);
-      if (driver.definition.capabilities(spec.config).listsImages) await this.removeRow(name, fingerprint);
+    for (const pool of this.mounts.names) {
+      if (await ifAnswering(pool, () => this.removeFrom(pool, fingerprint).then(() => true))) continue;
+      this.removeLater(pool, fingerprint).catch((err: unknown) =>
+        this.log.warn({ err, pool, fingerprint }, 'could not remove an unpacked image'),
+      );
     }
+  }
+
+  private async removeLater(pool: string, fingerprint: string): Promise<void> {
+    await untilAnswering([{ pool }]);
+    if (this.store.readNow((view) => countImageRecords(view, fingerprint)) === 0) await this.removeFrom(pool, fingerprint);
+  }
+
+  private async removeFrom(pool: string, fingerprint: string): Promise<void> {
+    if (!this.mounts.isUsable(pool)) return;
+    const { driver, spec } = this.mounts.usable(pool);
+    if (driver.buckets !== undefined) return;
+    await driver.images.delete(spec, fingerprint);
+    if (driver.definition.capabilities(spec.config).listsImages) await this.removeRow(pool, fingerprint);
   }
 
   private async removeRow(pool: string, fingerprint: string): Promise<void> {

@@ -80,6 +80,7 @@ export class SnapshotScheduler {
       items: expired,
       project: ({ owner }) => owner.project,
       name: ({ owner, snapshot }) => `${kind.shown(owner)}/${snapshot.name}`,
+      disks: ({ owner }) => [kind.volume(owner)],
       work: ({ owner, snapshot }) => this.snapshots.remove(undefined, kind, owner, snapshot),
       stopping: this.stopping.signal,
     });
@@ -91,6 +92,7 @@ export class SnapshotScheduler {
       items: this.store.readNow((view) => kind.schedulable(view, this.thisMember.id).filter((owner) => isDue(view, kind, owner, minutes))),
       project: (owner) => owner.project,
       name: (owner) => kind.shown(owner),
+      disks: (owner) => [kind.volume(owner)],
       work: (owner, signal) => this.snapshots.takeScheduled(kind, owner, signal),
       stopping: this.stopping.signal,
     });

@@ -55,6 +55,10 @@ export class VolumeExportKind implements ExportKind<StorageVolumeRecord> {
     return location === '';
   }
 
+  pool({ pool }: StorageVolumeRecord): string {
+    return pool;
+  }
+
   shown({ pool, project, name }: StorageVolumeRecord): string {
     return `${pool}/${project}/${name}`;
   }

@@ -81,6 +81,8 @@ export interface Answer {
   readonly output: Buffer;
 }
 
+export const NO_OUTPUT = Buffer.alloc(0);
+
 export const traitsOf = ({ kind }: Call): Traits => KINDS[kind];
 
 const NUMBER_OF_KIND = new Map(Object.keys(KINDS).map((kind, index) => [kind, index]));

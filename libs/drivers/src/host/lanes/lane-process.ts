@@ -3,10 +3,9 @@ import { Socket, type SocketConstructorOpts } from 'node:net';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { libc } from '../libc.js';
-import { type Answer, type Call, encodeStep, errorOf } from './calls.js';
+import { type Answer, type Call, encodeStep, errorOf, NO_OUTPUT } from './calls.js';
 
 const HEAD_BYTES = 24;
-const NO_OUTPUT = Buffer.alloc(0);
 /** For all lanes: each read is copied out before the next one. */
 const received = Buffer.allocUnsafeSlow(256 * 1024);
 

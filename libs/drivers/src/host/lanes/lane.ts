@@ -1,5 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
-import { type Answer, type Call, traitsOf } from './calls.js';
+import { type Answer, type Call, NO_OUTPUT, traitsOf } from './calls.js';
 import type { LaneProcess, Step } from './lane-process.js';
 
 /** After this silence, lists and background work leave a lane out. */
@@ -13,6 +13,8 @@ export const RUNNING_MAX = 32;
 export const WAITING_MAX = 256;
 const BURST_MAX = 65_536;
 const TICK_MS = 500;
+/** For so long after a probe, changes begin without a further one. */
+const PROOF_MS = 1_000;
 
 export interface LaneName {
   readonly kind: 'system' | 'pool' | 'mount' | 'device' | 'guest';
@@ -26,8 +28,8 @@ export interface LaneOptions extends LaneName {
   /** A directory that shows whether the file system answers. */
   readonly probed?: string;
   readonly helper: () => Helper;
-  /** Replaces {@link DEADLINE_MS} until the first answer. */
-  readonly firstDeadlineMs: () => number;
+  /** Replaces {@link DEADLINE_MS} until the first answer. Reads wait for that answer, too. */
+  readonly firstDeadlineMs?: (() => number) | undefined;
   /** Called when {@link Lane.state} has changed. */
   readonly onChange: (lane: Lane) => void;
 }
@@ -50,6 +52,9 @@ interface Task extends StepOptions {
   isAbandoned: boolean;
 }
 
+const isProbe = ({ calls }: Task): boolean => calls[0]?.kind === 'probe';
+const onlyReads = ({ calls, onLateAnswer }: Task): boolean => onLateAnswer !== undefined || calls.every((call) => traitsOf(call).reads);
+
 const TITLES: Readonly<Record<LaneName['kind'], (name: string) => string>> = {
   system: () => 'The system disk',
   pool: (name) => `Storage pool "${name}"`,
@@ -66,18 +71,22 @@ export function isLaneFault(error: unknown): boolean {
 /**
  * The queue of file calls for one pool or mount (decision 90).
  *
- * 1. At the deadline, steps that have not begun and steps that only read fail. New ones fail at once until the disk answers.
- * 2. A step that has begun to change something is always awaited. So its caller keeps its locks until the outcome is known.
+ * 1. A change begins only if a probe has just been answered, because it cannot be taken back.
+ * 2. At the deadline, steps that have not begun and steps that only read fail. New ones fail at once until the disk answers.
+ * 3. A step that has begun to change something is always awaited. So its caller keeps its locks until the outcome is known.
  */
 export class Lane implements LaneName {
   readonly kind: LaneName['kind'];
   readonly name: string;
-  /** Counts the steps that were refused or given up. */
-  refusals = 0;
+  /** The block devices below it. A cache can answer for a file system whose disk has stalled. */
+  disks: readonly string[] = [];
   /** The paths of its open files, below `/proc`. */
   readonly openFiles = new Set<string>();
   private readonly running = new Set<Task>();
   private readonly waiting = new Set<Task>();
+  /** These wait for the probe. */
+  private readonly unproven = new Set<Task>();
+  private provenAtMs = -Infinity;
   private readonly listeners = new Set<() => void>();
   private probing: Promise<void> | undefined;
   private hasAnswered: boolean;
@@ -88,7 +97,7 @@ export class Lane implements LaneName {
   constructor(private readonly options: LaneOptions) {
     this.kind = options.kind;
     this.name = options.name;
-    this.hasAnswered = options.probed === undefined || options.kind === 'system';
+    this.hasAnswered = options.firstDeadlineMs === undefined;
   }
 
   /** For how long a call that should take no time has been waiting. */
@@ -103,7 +112,10 @@ export class Lane implements LaneName {
 
   /** Nothing works without the system disk, so a refusal there would only add harm. */
   get isClosed(): boolean {
-    return this.kind !== 'system' && this.silence >= (this.hasAnswered ? DEADLINE_MS : this.options.firstDeadlineMs());
+    if (this.kind === 'system' || this.silence < this.deadlineMs) return false;
+    if (this.options.probed === undefined || this.running.size >= RUNNING_MAX) return true;
+    // One file can be stuck alone, such as one that a guest keeps locked.
+    return [...this.running].some((task) => isProbe(task) && task.ageMs >= LATE_MS);
   }
 
   get fault(): Fault {
@@ -114,31 +126,44 @@ export class Lane implements LaneName {
   run(calls: readonly Call[], options: StepOptions = {}): Promise<Answer & { readonly helper: Helper }> {
     return new Promise((resolve, reject) => {
       if (options.helper === undefined) this.admit();
-      this.waiting.add({ ...options, calls, resolve, reject, ageMs: 0, isAbandoned: false });
-      // A change that is sent to a disk that has stalled before could not be taken back.
-      if (!this.hasAnswered) void this.probe();
-      this.advance();
+      const task = { ...options, calls, resolve, reject, ageMs: 0, isAbandoned: false };
+      if (this.needsProof(task)) {
+        this.unproven.add(task);
+        void this.probe([]);
+      } else {
+        this.waiting.add(task);
+        this.advance();
+      }
     });
   }
 
-  /** @throws Fault `unavailable` if the lane is closed or full */
-  admit(): void {
-    const isFull = this.kind !== 'system' && this.waiting.size >= (this.state === 'answering' ? BURST_MAX : WAITING_MAX);
-    if (!isFull && !this.isClosed) return;
-    this.refusals++;
-    throw this.isClosed ? this.fault : this.faultOf(`is too slow: ${this.waiting.size} calls are waiting for it`);
+  /** For changes that a program makes: waits as a step would. @throws Fault `unavailable` */
+  async ready(): Promise<void> {
+    await this.run([]);
   }
 
-  /** Resolves when the file system has answered. It changes nothing, and wakes no disk. @param further More probes */
-  probe(further: readonly Call[] = []): Promise<void> {
+  /** @throws Fault `unavailable` if the lane is closed or full */
+  private admit(): void {
+    const count = this.waiting.size + this.unproven.size;
+    const isFull = this.kind !== 'system' && count >= (this.state === 'answering' ? BURST_MAX : WAITING_MAX);
+    if (!isFull && !this.isClosed) return;
+    throw this.isClosed ? this.fault : this.faultOf(`is too slow: ${count} calls are waiting for it`);
+  }
+
+  /** Resolves when the file system has answered. It changes nothing, and wakes no disk. */
+  probe(disks = this.disks): Promise<void> {
     const { probed } = this.options;
     if (probed === undefined) return Promise.resolve();
     this.probing ??= new Promise<unknown>((resolve) => {
+      const further = disks.map((path): Call => ({ kind: 'probeDisk', path }));
       // If the helper cannot run, each waiting step gets that error by itself.
       this.begin({ calls: [{ kind: 'probe', path: probed }, ...further], resolve, reject: resolve, ageMs: 0, isAbandoned: false });
     }).then(() => {
       this.probing = undefined;
       this.hasAnswered = true;
+      this.provenAtMs = performance.now();
+      for (const task of this.unproven) this.waiting.add(task);
+      this.unproven.clear();
       this.advance();
     });
     return this.probing;
@@ -168,6 +193,18 @@ export class Lane implements LaneName {
     return !wasUsed && this.running.size + this.openFiles.size + this.listeners.size === 0;
   }
 
+  private get deadlineMs(): number {
+    return (this.hasAnswered ? undefined : this.options.firstDeadlineMs?.()) ?? DEADLINE_MS;
+  }
+
+  private needsProof(task: Task): boolean {
+    if (!this.hasAnswered) return true;
+    if (this.kind === 'system' || this.options.probed === undefined || task.helper !== undefined) return false;
+    // An unmount is the way to get rid of a stalled file system.
+    if (task.calls[0]?.kind === 'umount' || (task.calls.length > 0 && onlyReads(task))) return false;
+    return performance.now() - this.provenAtMs > PROOF_MS;
+  }
+
   private faultOf(problem: string): Fault {
     const message = `${TITLES[this.kind](this.name)} ${problem}. Check its disk or server, then try again`;
     return new Fault('unavailable', message, { lane: this.name });
@@ -175,7 +212,7 @@ export class Lane implements LaneName {
 
   private advance(): void {
     for (const task of this.waiting) {
-      if (!this.hasAnswered || this.running.size >= RUNNING_MAX) return;
+      if (this.running.size >= RUNNING_MAX) return;
       this.waiting.delete(task);
       this.begin(task);
     }
@@ -185,6 +222,7 @@ export class Lane implements LaneName {
     this.wasUsed = true;
     try {
       const helper = task.helper ?? this.options.helper();
+      if (task.calls.length === 0) return task.resolve({ value: 0, output: NO_OUTPUT, helper });
       const resolve = (answer: Answer): void => {
         this.end(task);
         if (task.isAbandoned) task.onLateAnswer?.(answer, helper);
@@ -225,7 +263,7 @@ export class Lane implements LaneName {
     // A sync, a copy or a program may rightly take long.
     if (isSlow || this.listeners.size > 0) void this.probe();
     this.measure();
-    if (this.isClosed) this.giveUp();
+    if (this.kind !== 'system' && this.silence >= this.deadlineMs) this.giveUp();
     for (const check of this.listeners) check();
   }
 
@@ -241,12 +279,12 @@ export class Lane implements LaneName {
   }
 
   private giveUp(): void {
-    for (const task of [...this.waiting, ...this.running]) {
-      if (task.helper !== undefined || task.isAbandoned || task.calls[0]?.kind === 'probe') continue;
-      const isHarmless = task.onLateAnswer !== undefined || task.calls.every((call) => traitsOf(call).reads);
-      if (!this.waiting.delete(task) && !isHarmless) continue;
+    const { isClosed } = this;
+    for (const task of [...this.unproven, ...this.waiting, ...this.running]) {
+      if (task.helper !== undefined || task.isAbandoned || isProbe(task) || (!isClosed && task.ageMs < DEADLINE_MS)) continue;
+      const hasBegun = !this.unproven.delete(task) && !this.waiting.delete(task);
+      if (hasBegun && !onlyReads(task)) continue;
       task.isAbandoned = true;
-      this.refusals++;
       task.reject(this.fault);
     }
   }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { realpath, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { invariant } from '@incus/base/invariant.js';
-import { DEADLINE_MS, type Helper, isLaneFault, Lane, type LaneOptions } from './lane.js';
+import { DEADLINE_MS, type Helper, isLaneFault, Lane, type LaneName, type LaneOptions } from './lane.js';
 import { LaneProcess } from './lane-process.js';
 import { type MountEntry, mountOf, mountTable } from './mount-table.js';
 
@@ -12,6 +12,8 @@ const KERNEL_PATH = /^\/(proc|sys|dev(?!\/shm\/))(\/|$)/;
 const PROCESS_PATH = /^\/proc\/(\d+)\/(root|cwd|fd\/\d+)(?=\/|$)/;
 const LINKS_MAX = 40;
 const LINK_CACHE_MS = 5_000;
+const DETOURS_MAX = 4096;
+const START_DEADLINE_MS = 5_000;
 const REST_MS = 60_000;
 
 export interface LanePlaces {
@@ -34,10 +36,16 @@ interface Layout extends LanePlaces {
 
 const isBelow = (path: string, directory: string): boolean => path.startsWith(directory) && (path[directory.length] ?? '/') === '/';
 
+/** There may be thousands of volumes, guests and devices. They share processes, in which each has its own threads. */
+function helperKey(key: string, { kind, name }: LaneName): string {
+  if (kind === 'pool') return `pool ${name}`;
+  return kind === 'mount' ? key : kind;
+}
+
 /** Finds the lane of a path, without waiting for any disk but those on the way to it. */
 export class Lanes {
-  /** See {@link LaneOptions.firstDeadlineMs}. */
-  firstDeadlineMs = DEADLINE_MS;
+  /** While false, a disk that has never answered is given up early: the others wait for the start of the daemon. */
+  hasStarted = true;
   private layout: Layout | undefined;
   private readonly lanes = new Map<string, Lane>();
   private readonly helpers = new Map<string, Helper>();
@@ -45,6 +53,9 @@ export class Lanes {
   /** The targets of links; empty for other files. */
   private readonly links = new Map<string, string>();
   private linksSinceMs = 0;
+  /** Where paths with links have led last. */
+  private readonly detours = new Map<string, string>();
+  private readonly late = new Map<string, Lane>();
   private sweeps: NodeJS.Timeout | undefined;
 
   /** Without this call, as in offline commands, there are no lanes and Node's thread pool does the work. */
@@ -59,7 +70,7 @@ export class Lanes {
   close(): void {
     clearInterval(this.sweeps);
     for (const helper of this.helpers.values()) helper.end();
-    for (const map of [this.helpers, this.lanes, this.links]) map.clear();
+    for (const map of [this.helpers, this.lanes, this.late, this.links, this.detours]) map.clear();
     this.layout = undefined;
   }
 
@@ -69,8 +80,11 @@ export class Lanes {
 
   /** The lanes that are late or stalled. A share that the operator has unmounted no longer counts. */
   get silent(): Lane[] {
-    const isGone = (key: string): boolean => !mountTable().some(({ device }) => key === `mount ${device}`);
-    return [...this.lanes].flatMap(([key, lane]) => (lane.state === 'answering' || (lane.kind === 'mount' && isGone(key)) ? [] : [lane]));
+    return [...this.late].flatMap(([key, lane]) => {
+      const [kind, device] = key.split(' ');
+      const isGone = (kind === 'mount' || kind === 'volume') && !mountTable().some((mount) => mount.device === device);
+      return isGone ? [] : [lane];
+    });
   }
 
   /** Reports each change of a lane's state. @returns A function that ends this */
@@ -93,7 +107,7 @@ export class Lanes {
    */
   async of(given: string, use: 'entry' | 'file' | 'content' = 'file'): Promise<Lane | undefined> {
     if (this.layout === undefined) return undefined;
-    const path = this.ownPath(given) ?? (await this.followLinks(resolve(given), use !== 'entry'));
+    const path = this.ownPath(given) ?? (await this.followLinks(given, use !== 'entry'));
     const lane = this.byName(path);
     if (lane !== undefined || use !== 'content' || !path.startsWith('/dev/')) return lane;
     const [device] = await Promise.allSettled([stat(path)]);
@@ -101,11 +115,22 @@ export class Lanes {
     return this.lane(`device ${device.value.rdev}`, { kind: 'device', name: path });
   }
 
+  /** As {@link of}, by the links that it has found last. It asks no disk. */
+  lastOf(path: string): Lane | undefined {
+    return this.byName(this.detours.get(path) ?? resolve(path));
+  }
+
+  /** The lanes in use whose pools a command line names. */
+  ofPoolsIn(words: readonly string[]): Lane[] {
+    const pools = new Set(words.flatMap((word) => this.poolOf(word.slice(word.indexOf('/'))) ?? []));
+    return [...pools].flatMap((pool) => this.lanes.get(`pool ${pool}`) ?? []);
+  }
+
   /** As {@link of}, for an absolute path without links. */
   byName(path: string): Lane | undefined {
     if (this.layout === undefined) return undefined;
     const pool = this.poolOf(path);
-    if (pool !== undefined) return this.ofPool(pool);
+    if (pool !== undefined) return this.inPool(pool, path);
     if (KERNEL_PATH.test(path)) return this.ofProcess(path);
     const mount = mountOf(path);
     const isSystem = mount === undefined || MEMORY_TYPES.has(mount.type) || this.layout.systemDevices.has(mount.device);
@@ -125,6 +150,13 @@ export class Lanes {
     // The kernel reuses the numbers of devices.
     if (known?.name !== name && known?.state === 'answering' && known.openFiles.size === 0) this.lanes.delete(key);
     return this.lane(key, { kind: 'mount', name, probed: name });
+  }
+
+  /** A volume with a file system of its own can stall alone, so it has its own queue. */
+  private inPool(name: string, path: string): Lane | undefined {
+    const { mountPoint = '', device } = mountOf(path) ?? {};
+    if (this.poolOf(dirname(mountPoint)) === undefined) return this.ofPool(name);
+    return this.lane(`volume ${device} ${mountPoint}`, { kind: 'pool', name, probed: mountPoint });
   }
 
   private ofProcess(path: string): Lane | undefined {
@@ -148,7 +180,7 @@ export class Lanes {
   }
 
   /** Stops at a disk that does not answer: the path cannot be used without that one. */
-  private async followLinks(path: string, followsLast: boolean, followed = 0): Promise<string> {
+  private async followLinks(given: string, followsLast: boolean, path = resolve(given), followed = 0): Promise<string> {
     const names = path.split('/').slice(1);
     let walked = '/';
     for (const [index, name] of names.entries()) {
@@ -160,8 +192,11 @@ export class Lanes {
       const target = await this.targetOf(walked, lane);
       if (target === '' || followed === LINKS_MAX) continue;
       const next = resolve(dirname(walked), target, ...names.slice(index + 1));
-      return this.ownPath(next) ?? this.followLinks(next, followsLast, followed + 1);
+      if (this.detours.size === DETOURS_MAX) this.detours.clear();
+      this.detours.set(given, next);
+      return this.ownPath(next) ?? this.followLinks(given, followsLast, next, followed + 1);
     }
+    if (followed === 0 && followsLast) this.detours.delete(given);
     return path;
   }
 
@@ -186,13 +221,18 @@ export class Lanes {
   private lane(key: string, about: Pick<LaneOptions, 'kind' | 'name' | 'probed'>): Lane {
     const known = this.lanes.get(key);
     if (known !== undefined) return known;
+    const helper = helperKey(key, about);
     const isDisk = about.kind === 'pool' || about.kind === 'mount';
     const lane = new Lane({
       ...about,
-      // There may be thousands of guests and devices. Each has its own threads in one process.
-      helper: () => this.helperOf(isDisk ? key : about.kind, isDisk),
-      firstDeadlineMs: () => this.firstDeadlineMs,
-      onChange: (changed) => this.listeners.forEach((listener) => listener(changed)),
+      helper: () => this.helperOf(helper, isDisk),
+      firstDeadlineMs:
+        isDisk && (helper === key || !this.hasStarted) ? () => (this.hasStarted ? DEADLINE_MS : START_DEADLINE_MS) : undefined,
+      onChange: (changed) => {
+        if (changed.state === 'answering') this.late.delete(key);
+        else this.late.set(key, changed);
+        for (const listener of [...this.listeners]) listener(changed);
+      },
     });
     this.lanes.set(key, lane);
     return lane;
@@ -210,11 +250,12 @@ export class Lanes {
   }
 
   private sweep(): void {
-    for (const [key, lane] of this.lanes) {
-      if (lane.kind === 'system' || !lane.hasRested()) continue;
-      this.helpers.get(key)?.end();
+    for (const [key, lane] of this.lanes) if (lane.kind !== 'system' && lane.hasRested()) this.lanes.delete(key);
+    const needed = new Set([...this.lanes].map(([key, lane]) => helperKey(key, lane)));
+    for (const [key, helper] of this.helpers) {
+      if (needed.has(key)) continue;
+      helper.end();
       this.helpers.delete(key);
-      this.lanes.delete(key);
     }
   }
 }

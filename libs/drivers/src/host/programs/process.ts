@@ -7,6 +7,7 @@ import { constants } from 'node:os';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
 import { closeSync, openSync } from '../lanes/blocking.js';
+import { lanes } from '../lanes/lanes.js';
 import { type Confinement, NOBODY } from './confinement.js';
 import { GroupGuard } from './group-guard.js';
 import { notStartedWith } from './missing-program.js';
@@ -107,6 +108,9 @@ const isShort = ({ stallMs, confinement, timeoutMs = TIMEOUT_MS }: ProcessOption
   stallMs === undefined && confinement === undefined && timeoutMs <= TIMEOUT_MS;
 
 async function launch(command: readonly [string, ...string[]], given: LaunchOptions, streams: readonly StreamNumber[]): Promise<Launched> {
+  // A program that waits for a stalled pool cannot be killed, so it is better not started. An unmount may end the stall.
+  const words = command[0] === 'umount' ? [] : [...command, given.cwd ?? '', given.inputPath ?? ''];
+  for (const lane of lanes.ofPoolsIn(words)) await lane.ready();
   const confined = given.confinement === undefined ? undefined : await sandbox.command(command, given.confinement);
   const argv = [...(given.prefix ?? []), ...(confined ?? command)] as [string, ...string[]];
   // The sandbox changes the user itself, and needs root for that.

@@ -1,0 +1,92 @@
+/** Keeps what all pools share, such as lists, slots and loops, from waiting for one stalled disk (decision 90). */
+import type { Fault } from '@incus/base/fault.js';
+import { isLaneFault, LATE_MS, type Lane } from '@incus/drivers/host/lanes/lane.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+
+/** A pool or a path of the host, as in a disk device. */
+export interface Disk {
+  readonly pool?: string;
+  readonly source?: string;
+}
+
+type Devices = Readonly<Record<string, Readonly<Record<string, string>>>>;
+
+export const disksOf = (instance: { readonly expandedDevices: Devices } | undefined): Disk[] =>
+  Object.values(instance?.expandedDevices ?? {}).filter((device) => device['type'] === 'disk');
+
+export const hostPathOf = ({ pool, source }: Disk): string | undefined => (!pool && source?.startsWith('/') ? source : undefined);
+
+export function isOn(disk: Disk, { kind, name }: Lane): boolean {
+  const path = hostPathOf(disk);
+  const own = path === undefined ? { kind: 'pool', name: disk.pool } : lanes.lastOf(path);
+  return kind !== 'system' && own?.kind === kind && own.name === name;
+}
+
+function silentLanes(disks: readonly Disk[]): Lane[] {
+  return lanes.silent.filter((lane) => disks.some((disk) => isOn(disk, lane)));
+}
+
+/** Names one of the disks that is late or stalled. */
+export const silenceOf = (disks: readonly Disk[]): Fault | undefined => silentLanes(disks)[0]?.fault;
+
+/** Names one of the disks that is stalled. */
+export const stallOf = (disks: readonly Disk[]): Fault | undefined => silentLanes(disks).find(({ state }) => state === 'stalled')?.fault;
+
+/** Names one of the disks whose lane refuses calls. */
+export const refusalOf = (disks: readonly Disk[]): Fault | undefined => silentLanes(disks).find(({ isClosed }) => isClosed)?.fault;
+
+/** Calls `listener` if one of the disks is stalled, now or later. @returns A function that ends this */
+export function onStall(disks: readonly Disk[], listener: (stall: Fault) => void): () => void {
+  const check = (): void => {
+    const stall = stallOf(disks);
+    if (stall !== undefined) listener(stall);
+  };
+  check();
+  return lanes.watch(check);
+}
+
+/** Stops waiting for work whose disk is stalled. The work itself continues, with its locks. @throws Fault `unavailable` then */
+export async function untilStalled<T>(disks: readonly Disk[], work: Promise<T>): Promise<T> {
+  let unwatch = (): void => undefined;
+  try {
+    return await Promise.race([work, new Promise<never>((_, reject) => (unwatch = onStall(disks, reject)))]);
+  } finally {
+    unwatch();
+  }
+}
+
+/** As {@link untilStalled}, but the work does not begin on a disk that is stalled already. */
+export async function unlessStalled<T>(disks: readonly Disk[], work: () => Promise<T>): Promise<T> {
+  const stall = stallOf(disks);
+  if (stall !== undefined) throw stall;
+  return untilStalled(disks, work());
+}
+
+/** Resolves when none of the disks is late or stalled. */
+export function untilAnswering(disks: readonly Disk[]): Promise<void> {
+  return new Promise((resolve) => {
+    const check = (): void => {
+      if (silentLanes(disks).length > 0) return;
+      unwatch();
+      resolve();
+    };
+    const unwatch = lanes.watch(check);
+    check();
+  });
+}
+
+/** For a figure that a list can do without. @returns Undefined if the pool is late */
+export async function ifAnswering<T>(pool: string, read: () => Promise<T>): Promise<T | undefined> {
+  if (silenceOf([{ pool }]) !== undefined) return undefined;
+  let unwatch = (): void => undefined;
+  // A volume with a file system of its own can be late alone.
+  const late = new Promise<undefined>((resolve) => (unwatch = lanes.watch(() => silenceOf([{ pool }]) && resolve(undefined))));
+  try {
+    return await Promise.race([lanes.ofPool(pool)?.unlessSilent(LATE_MS, read) ?? read(), late]);
+  } catch (error) {
+    if (isLaneFault(error)) return undefined;
+    throw error;
+  } finally {
+    unwatch();
+  }
+}
