@@ -114,7 +114,7 @@ export class Bed {
     const keys = { ...kind.config, ...kind.configOf?.(name), ...config };
     const asked = { name, driver: kind.driver, config: kind.driver === 'lvmcluster' ? withSharedDisk(keys) : keys, path, storedVolume };
     driver.pools.validate(asked.config);
-    const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
+    const filled = { ...asked, config: { ...asked.config, ...(await driver.pools.fillConfig(asked)) } };
     return new Bed(kind, place, driver, { ...filled, config: await driver.pools.create(filled) }, rows);
   }
 

@@ -72,7 +72,7 @@ async function handover({ volume, one, two, cluster }: Pair): Promise<void> {
   await until(() => mappings().length === count, 120_000, 'the mappings of the target');
   await one.snapshot(volume, 'meanwhile');
   await one.write(volume, 'late');
-  const receipt = source?.receipt();
+  const receipt = await source?.receipt();
   assert.ok(receipt !== undefined && target !== undefined);
   cluster.owner = 'two';
   await deactivate(one, volume);

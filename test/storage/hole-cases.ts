@@ -52,7 +52,7 @@ async function allocatedBytes(bed: Bed, path: string): Promise<number> {
     said('zpool', 'sync', dataset.split('/')[0] ?? '');
     return Number(said('zfs', 'get', '-Hpo', 'value', 'logicalreferenced', dataset));
   }
-  const [major = '', minor = ''] = numberOf(path).split(':');
+  const [major = '', minor = ''] = (await numberOf(path)).split(':');
   const [, , target, sectors] = said('dmsetup', 'status', '-j', major, '-m', minor).split(' ');
   return target === 'thin' ? Number(sectors) * 512 : 0;
 }

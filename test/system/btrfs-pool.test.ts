@@ -52,7 +52,7 @@ async function makeDriver(): Promise<TreeDriver> {
 /** A pool in a loop file of its own, with what the driver fills in. */
 async function makePool(name: string, config: Record<string, string> = { size: '256MiB' }): Promise<PoolSpec> {
   const asked: PoolSpec = { name, driver: 'btrfs', config, path: join(incusDir, 'storage-pools', name) };
-  const filled = { ...asked, config: { ...config, ...driver.pools.fillConfig(asked) } };
+  const filled = { ...asked, config: { ...config, ...(await driver.pools.fillConfig(asked)) } };
   return { ...filled, config: await driver.pools.create(filled) };
 }
 

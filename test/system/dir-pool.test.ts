@@ -81,7 +81,7 @@ afterEach(async () => {
 
 describe('pools', () => {
   test('are laid out like the stock ones and leave nothing', async () => {
-    expect(driver.pools.fillConfig({ ...pool, config: {} })).toEqual({ source: pool.path });
+    expect(await driver.pools.fillConfig({ ...pool, config: {} })).toEqual({ source: pool.path });
     await driver.pools.create(pool);
     // As the stock daemon makes them, but for `custom`.
     const folders = {

@@ -93,8 +93,8 @@ export class Handovers {
       this.cancel(id);
       return release();
     }
-    const receipt = this.attempt(id, async () => prepared.handover.receipt());
-    prepared.released = release().then(() => receipt);
+    const receipt = this.attempt(id, () => prepared.handover.receipt());
+    prepared.released = receipt.then(release).then(() => receipt);
     await prepared.released;
   }
 

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord, listInstances } from '@incus/db/repositories/instances/instances.repository.js';
 import { transitionalReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { Handovers } from '../evacuation/handovers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
@@ -57,7 +58,11 @@ export class SharedInstances {
     const shared = this.store.readNow((view) => listInstances(view, undefined)).filter((instance) => this.isShared(instance));
     for (const instance of shared) {
       if (instance.nodeId !== this.thisMember.id) await this.leave(instance);
-      else this.volumes.link(this.specs.volumeOf(instance));
+      else
+        await this.volumes.link(this.specs.volumeOf(instance)).catch((error: unknown) => {
+          if (!isLaneFault(error)) throw error;
+          this.log.warn({ err: error, instance: instance.name }, 'could not link the snapshots of an instance');
+        });
     }
   }
 

@@ -10,6 +10,7 @@ import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { isWitness, witnessHoldsNo } from '@incus/db/repositories/cluster/witnesses.js';
 import { createReadStream, createWriteStream } from '@incus/drivers/host/lanes/streams.js';
 import { stat } from '@incus/drivers/host/lanes/files.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { Loop } from '../loop.js';
 import { internalRequest } from '../member/internal-calls.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -65,12 +66,15 @@ export class ImageFetcher {
     try {
       return await this.files.locate(fingerprint);
     } catch (error) {
-      if (this.peers.others().length === 0) throw error;
+      if (isLaneFault(error) || this.peers.others().length === 0) throw error;
     }
     const member = this.store.readNow((view) => findNode(view, this.memberName()));
     if (member !== undefined && isWitness(member)) throw witnessHoldsNo(member.name, 'images');
     return this.files.exclusive(fingerprint, async () => {
-      const placed = await this.files.locate(fingerprint).catch(() => undefined);
+      const placed = await this.files.locate(fingerprint).catch((error: unknown) => {
+        if (isLaneFault(error)) throw error;
+        return undefined;
+      });
       return placed ?? this.fromOthers(fingerprint);
     });
   }
@@ -90,6 +94,7 @@ export class ImageFetcher {
         this.log.info({ fingerprint, from: node.name }, 'copied an image from another member');
         return await this.files.locate(fingerprint);
       } catch (error) {
+        if (isLaneFault(error)) throw error;
         problems.push(`${node.name}: ${messageOf(error)}`);
       }
     }

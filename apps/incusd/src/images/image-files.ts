@@ -6,7 +6,7 @@ import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { Settings } from '../config/settings.js';
 import { DaemonFolders } from '../storage/core/daemon-folders.js';
 import { ifPresent, isPresent } from '@incus/drivers/host/files/if-present.js';
-import { chmod, mkdtemp, open, readdir, rename, rm, stat } from '@incus/drivers/host/lanes/files.js';
+import { chmod, mkdtemp, readdir, rename, rm, stat, syncPath } from '@incus/drivers/host/lanes/files.js';
 
 /** Files of one image on their way in: where they lie now. */
 export interface IncomingFiles {
@@ -90,12 +90,7 @@ export class ImageFileStore {
     if (files.rootfsPath !== undefined) await moveTo(files.rootfsPath, `${this.path(fingerprint)}.rootfs`);
     await moveTo(files.metadataPath, this.path(fingerprint));
     // The record comes next, and must not outlive the new names in a power cut.
-    const folder = await open(this.folder, 'r');
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+    await syncPath(this.folder);
   }
 
   async remove(fingerprint: string): Promise<void> {

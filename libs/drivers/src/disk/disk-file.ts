@@ -69,7 +69,7 @@ function linksFor(directory: string): string[] {
 /** The size of a disk in bytes. */
 export async function bytesOfDisk(path: string): Promise<number> {
   const found = await stat(path);
-  return found.isBlockDevice() ? bytesOf(path) : found.size;
+  return found.isBlockDevice() ? await bytesOf(path) : found.size;
 }
 
 /** The size of a volume's disk in bytes. */

@@ -20,7 +20,9 @@ export class DiskPatcher {
     const sparse = await SparseWriter.open(path);
     const { handle } = sparse;
     try {
-      const device = (await handle.stat()).isBlockDevice() ? { bytes: bytesOf(path), chunkBytes: chunkBytesOf(path) } : undefined;
+      const device = (await handle.stat()).isBlockDevice()
+        ? { bytes: await bytesOf(path), chunkBytes: await chunkBytesOf(path) }
+        : undefined;
       const writer = isBlank ? sparse : new DiskPatcher(handle, device);
       for await (const { at, data } of pieces) if (data.length > 0) await writer.write(at, data);
       await handle.datasync();

@@ -34,7 +34,7 @@ export class SparseWriter {
     const handle = await open(path, constants.O_RDWR | constants.O_NOFOLLOW);
     try {
       const isFile = !(await handle.stat()).isBlockDevice();
-      return new SparseWriter(handle, path, isFile, isFile ? 0 : chunkBytesOf(path));
+      return new SparseWriter(handle, path, isFile, isFile ? 0 : await chunkBytesOf(path));
     } catch (error) {
       await handle.close();
       throw error;
@@ -71,7 +71,7 @@ export class SparseWriter {
       const [from, to] = [cell * this.cellBytes, (cell + 1) * this.cellBytes];
       // In a thin pool that does not zero new chunks, the rest of the chunk would show the data of a deleted volume.
       const isPartOfNewChunk = this.chunkBytes >= CELL_BYTES_MIN && !this.isUsed(cell) && (from < at || to > end);
-      if (isPartOfNewChunk) await this.writeZeros(from, Math.min(to, bytesOf(this.path)));
+      if (isPartOfNewChunk) await this.writeZeros(from, Math.min(to, await bytesOf(this.path)));
       this.use(cell);
     }
     await this.writeAll(at, data);

@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { findProgram } from '../host/programs/find-program.js';
 import { run } from '../host/programs/process.js';
-import { existsSync } from '../host/lanes/blocking.js';
+import { isPresent } from '../host/lanes/files.js';
 
 /** Before it, restic reports success after some failed restores and changes of tags. */
 const OLDEST = '0.17.2';
@@ -27,7 +27,7 @@ export async function findRestic(sidecar: string): Promise<ResticProgram> {
   const confinement = { user: 'root' } as const;
   const rejected: string[] = [];
   for (const path of places) {
-    if (path === undefined || !existsSync(path)) continue;
+    if (path === undefined || !(await isPresent(path))) continue;
     const version = /^restic (\d+\.\d+\S*)/.exec((await run([path, 'version'], { confinement })).stdout)?.[1];
     if (version !== undefined && isAtLeast(version, OLDEST)) {
       const isKnown = new RegExp(`^${STABLE_TREES}\\s+alpha\\b`, 'm').test((await run([path, 'features'], { confinement })).stdout);

@@ -14,8 +14,7 @@ import { InstanceDeleteService } from '../../instances/update/instance-delete.se
 import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
 import { StoreOf } from '../../store.port.js';
 import { isScratch } from '../core/subjects.js';
-import { syncDirectory } from '@incus/drivers/storage/trees/durable.js';
-import { mkdir, readdir, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
+import { mkdir, readdir, rm, syncPath, writeFile } from '@incus/drivers/host/lanes/files.js';
 
 /** For what the daemon does by itself in a project. The project's limits and restrictions still hold. */
 export const daemonIn = (project: string, signal: AbortSignal = new AbortController().signal): Caller => ({
@@ -43,7 +42,7 @@ export class ScratchInstances {
     try {
       await mkdir(this.folder, { recursive: true, mode: 0o700 });
       await writeFile(join(this.folder, name), '', { flush: true });
-      await syncDirectory(this.folder);
+      await syncPath(this.folder);
       return await work(name);
     } finally {
       await this.remove(name).finally(() => this.underway.delete(name));

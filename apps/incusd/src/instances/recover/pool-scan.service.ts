@@ -93,7 +93,7 @@ export class PoolScan {
     requireName(storagePoolNameError, pool.name);
     const driver = await this.drivers.require(pool.driver);
     const given = this.mounts.specOf(pool);
-    const spec = { ...given, config: { ...given.config, ...driver.pools.fillConfig(given) } };
+    const spec = { ...given, config: { ...given.config, ...(await driver.pools.fillConfig(given)) } };
     try {
       driver.pools.validate(spec.config);
     } catch (error) {

@@ -39,7 +39,7 @@ export class Promotion {
       // A volume that was detached after the last update has stayed with the former member.
       if (volume?.nodeId === row.nodeId) await this.promote(row, volume, instance);
     }
-    if (instance?.nodeId === row.nodeId) this.volumes.link(rootVolumeOf(instance));
+    if (instance?.nodeId === row.nodeId) await this.volumes.link(rootVolumeOf(instance));
     await this.locks.commit(row.id, (tx) => changeReplica(tx, row, { ...NO_COPY, state: 'copy' }));
     if (instance !== undefined) this.warn(row, instance);
   }

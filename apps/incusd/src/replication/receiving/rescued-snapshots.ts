@@ -71,7 +71,7 @@ export class RescuedSnapshots {
     };
     const custom = volumes.flatMap(({ volume }) => (volume.type === 'custom' ? [volume] : []));
     await this.volumeLocks.runAll(custom, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', place, { timeoutMs: PATIENCE_MS }));
-    this.volumes.link(rootVolumeOf(instance));
+    await this.volumes.link(rootVolumeOf(instance));
     this.log.info({ instance: instance.name, project: instance.project, snapshot: name }, 'saved the data of a lost member as a snapshot');
   }
 

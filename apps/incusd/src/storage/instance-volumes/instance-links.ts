@@ -1,47 +1,49 @@
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
-import { lchownSync, lstatSync, readdirSync, readlinkSync, renameSync, rmSync, symlinkSync } from '@incus/drivers/host/lanes/blocking.js';
+import { Locks } from '@incus/base/locks.js';
+import { change, runStep, tolerating } from '@incus/drivers/host/lanes/steps.js';
+import { isPresent, lstat, readdir, readlink, rm } from '@incus/drivers/host/lanes/files.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { Settings } from '../../config/settings.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 
 type Linked = Pick<InstanceVolume, 'type' | 'key'>;
 
-/**
- * Links to volumes and directories of snapshots where operators and tools look for instances: `containers/KEY` and so on.
- * They are created and removed synchronously, which is faster than the thread pool.
- */
+/** Links to volumes and directories of snapshots where operators and tools look for instances: `containers/KEY` and so on. */
 @Injectable()
 export class InstanceLinks {
+  /** By the path of the link. */
+  private readonly locks = new Locks();
+
   constructor(@Settings private readonly settings: Settings) {}
 
   /** At the start of the daemon: a crash can leave a link under its temporary name. Instance names have no dots. */
-  removeHalfMade(): void {
+  async removeHalfMade(): Promise<void> {
     const { containers } = this.settings.paths;
-    for (const name of readdirSync(containers)) if (name.endsWith('.new')) rmSync(join(containers, name), { force: true });
+    for (const name of await readdir(containers)) if (name.endsWith('.new')) await rm(join(containers, name), { force: true });
   }
 
-  link(volume: Linked, target: string): void {
-    makeLink(this.pathOf(volume), target);
+  async link(volume: Linked, target: string): Promise<void> {
+    const link = this.pathOf(volume);
+    await this.locks.run(link, () => makeLink(link, target));
   }
 
   /** @param target Removes only a link to this path: the name may belong to a volume in a different pool by now. */
-  unlink(volume: Linked, target?: string): void {
-    removeLink(this.pathOf(volume), target);
-  }
-
-  linkSnapshots(volume: Linked, target: string): void {
-    makeLink(this.snapshotsPathOf(volume), target);
+  async unlink(volume: Linked, target?: string): Promise<void> {
+    const link = this.pathOf(volume);
+    await this.locks.run(link, () => removeLink(link, target));
   }
 
   /** @param target As for {@link unlink}. */
-  unlinkSnapshots(volume: Linked, target?: string): void {
-    removeLink(this.snapshotsPathOf(volume), target);
+  async unlinkSnapshots(volume: Linked, target?: string): Promise<void> {
+    const link = this.snapshotsPathOf(volume);
+    await this.locks.run(link, () => removeLink(link, target));
   }
 
   /** There is a link exactly when there are snapshots. */
-  followSnapshots(volume: Linked, folder: string): void {
-    if (lstatSync(folder, { throwIfNoEntry: false }) === undefined) this.unlinkSnapshots(volume);
-    else this.linkSnapshots(volume, folder);
+  async followSnapshots(volume: Linked, folder: string): Promise<void> {
+    const link = this.snapshotsPathOf(volume);
+    await this.locks.run(link, async () => ((await isPresent(folder)) ? makeLink(link, folder) : removeLink(link, undefined)));
   }
 
   private pathOf(volume: Linked): string {
@@ -54,26 +56,20 @@ export class InstanceLinks {
   }
 }
 
-function removeLink(link: string, target: string | undefined): void {
-  const isLink = lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink() === true;
-  if (target !== undefined && isLink && readlinkSync(link) !== target) return;
-  rmSync(link, { force: true });
+async function removeLink(link: string, target: string | undefined): Promise<void> {
+  const found = await ifPresent(lstat(link));
+  if (found === undefined || (target !== undefined && found.isSymbolicLink() && (await readlink(link)) !== target)) return;
+  await rm(link, { force: true });
 }
 
 /** Replaces an existing link by a rename, so that the link is never missing. */
-function makeLink(link: string, target: string): void {
+async function makeLink(link: string, target: string): Promise<void> {
   const aside = `${link}.new`;
-  rmSync(aside, { force: true });
-  symlinkSync(target, aside);
-  giveToRoot(aside);
-  renameSync(aside, link);
-}
-
-/** Without root (fake drivers), links belong to the user who runs the daemon. */
-function giveToRoot(link: string): void {
-  try {
-    lchownSync(link, 0, 0);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
-  }
+  await runStep(
+    change.rm(aside, { force: true }),
+    change.symlink(target, aside),
+    // Without root (fake drivers), links belong to the user who runs the daemon.
+    tolerating('EPERM', change.lchown(aside, 0, 0)),
+    change.rename(aside, link),
+  );
 }

@@ -16,8 +16,8 @@ export class InstanceRelinks {
   async relink(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = { type: volume.type, diskName: volume.key };
-    this.links.link(volume, driver.volumes.path(spec, ref));
-    this.links.followSnapshots(volume, driver.snapshots.directory(spec, ref));
+    await this.links.link(volume, driver.volumes.path(spec, ref));
+    await this.links.followSnapshots(volume, driver.snapshots.directory(spec, ref));
     await driver.volumes.setSize(spec, { ...ref, config: configOf(volume, spec) });
   }
 }

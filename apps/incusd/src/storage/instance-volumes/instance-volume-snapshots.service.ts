@@ -89,7 +89,7 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
       undo.add('remove the link', () => this.follow(volume));
       await driver.snapshots.create(spec, snapshotRef(volume, snapshot), signal, fill);
       undo.add('remove the snapshot', () => driver.snapshots.delete(spec, snapshotRef(volume, snapshot)));
-      this.follow(volume);
+      await this.follow(volume);
     });
   }
 
@@ -108,7 +108,7 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
   async remove(volume: InstanceVolume, snapshot: string): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.snapshots.delete(spec, snapshotRef(volume, snapshot));
-    this.follow(volume);
+    await this.follow(volume);
   }
 
   async restore(volume: InstanceVolume, snapshot: string, signal: AbortSignal): Promise<void> {
@@ -158,9 +158,9 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
         undo.add('remove a snapshot', () => to.driver.snapshots.delete(to.spec, snapshotRef(target, snapshot)));
       }
       await to.driver.volumes.prepare(to.spec, refOf(target), ownerUid);
-      this.links.link(target, to.driver.volumes.path(to.spec, refOf(target)));
+      await this.links.link(target, to.driver.volumes.path(to.spec, refOf(target)));
       undo.add('remove the link', () => this.links.unlink(target));
-      this.follow(target);
+      await this.follow(target);
       return { isDiskBlank };
     });
   }
@@ -188,7 +188,7 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
       if (isWhole) replaced();
       else await still(() => to.driver.volumes.replace(to.spec, refOf(target), content, signal).then(replaced));
       await to.driver.volumes.prepare(to.spec, refOf(target), ownerUid);
-      this.follow(target);
+      await this.follow(target);
     });
   }
 
@@ -206,8 +206,8 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     return findVolumeSnapshot(view, getStorageVolume(view, volume).id, snapshot);
   }
 
-  private follow(volume: InstanceVolume): void {
+  private async follow(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
+    await this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
   }
 }

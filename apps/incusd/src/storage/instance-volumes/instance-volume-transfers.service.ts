@@ -74,8 +74,8 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
       await driver.volumes.prepare(spec, ref, ownerUid);
       // The source of a move is deleted next.
       if (!order.refresh) await this.flush(volume);
-      this.links.link(volume, driver.volumes.path(spec, ref));
-      this.links.followSnapshots(volume, driver.snapshots.directory(spec, ref));
+      await this.links.link(volume, driver.volumes.path(spec, ref));
+      await this.links.followSnapshots(volume, driver.snapshots.directory(spec, ref));
     });
   }
 }

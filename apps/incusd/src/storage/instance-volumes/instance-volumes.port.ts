@@ -58,7 +58,7 @@ export interface InstanceVolumes {
   /** Directory, snapshots and links, safe to repeat. */
   remove(volume: InstanceVolume): Promise<void>;
   /** Creates the links to the volume and its snapshots, replacing any of the same name. */
-  link(volume: InstanceVolume): void;
+  link(volume: InstanceVolume): Promise<void>;
   /** Snapshots go with the volume. */
   rename(volume: InstanceVolume, newName: string, newKey: string): Promise<void>;
   /** After a crash in the middle of a rename, in either direction: what is still at `from` goes to `to`. */

@@ -120,7 +120,7 @@ export class InstanceVolumesService implements InstanceVolumes {
       const isListed = listsImages && cachesImages;
       if (isListed && content !== undefined && typeof content !== 'function') await this.showImage(volume, content.fingerprint);
       await driver.volumes.prepare(spec, ref, ownerUid);
-      this.links.link(volume, driver.volumes.path(spec, ref));
+      await this.links.link(volume, driver.volumes.path(spec, ref));
     });
   }
 
@@ -131,24 +131,24 @@ export class InstanceVolumesService implements InstanceVolumes {
     await Undo.run(async (undo) => {
       undo.add('remove the volume', () => this.remove(volume));
       await driver.volumes.prepare(spec, refOf(volume), ownerUid);
-      this.links.link(volume, driver.volumes.path(spec, refOf(volume)));
-      this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
+      await this.links.link(volume, driver.volumes.path(spec, refOf(volume)));
+      await this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
     });
   }
 
   async remove(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     const ref = refOf(volume);
-    this.links.unlink(volume, driver.volumes.path(spec, ref));
+    await this.links.unlink(volume, driver.volumes.path(spec, ref));
     for (const snapshot of await driver.snapshots.list(spec, ref)) await driver.snapshots.delete(spec, { ...ref, snapshot });
-    this.links.unlinkSnapshots(volume, driver.snapshots.directory(spec, ref));
+    await this.links.unlinkSnapshots(volume, driver.snapshots.directory(spec, ref));
     await driver.volumes.delete(spec, ref);
   }
 
-  link(volume: InstanceVolume): void {
+  async link(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    this.links.link(volume, driver.volumes.path(spec, refOf(volume)));
-    this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
+    await this.links.link(volume, driver.volumes.path(spec, refOf(volume)));
+    await this.links.followSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
   }
 
   async rename(volume: InstanceVolume, newName: string, newKey: string): Promise<void> {
@@ -190,8 +190,8 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   async release(volume: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    this.links.unlink(volume, driver.volumes.path(spec, refOf(volume)));
-    this.links.unlinkSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
+    await this.links.unlink(volume, driver.volumes.path(spec, refOf(volume)));
+    await this.links.unlinkSnapshots(volume, driver.snapshots.directory(spec, refOf(volume)));
     await driver.volumes.deactivate(spec, refOf(volume));
   }
 
@@ -203,10 +203,10 @@ export class InstanceVolumesService implements InstanceVolumes {
   async takeOver(volume: InstanceVolume, formerMember: number): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     // The start tries again if the rest fails, and needs the link.
-    this.link(volume);
+    await this.link(volume);
     await driver.volumes.undoRestore({ ...spec, member: `${formerMember}` }, refOf(volume));
     if (isExclusivePool(spec)) await driver.volumes.activate(spec, refOf(volume));
-    this.link(volume);
+    await this.link(volume);
   }
 
   isExclusive({ pool }: Pick<InstanceVolume, 'pool'>): boolean {
@@ -349,9 +349,9 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   private async followRename(from: InstanceVolume, to: InstanceVolume): Promise<void> {
     const { driver, spec } = this.mounts.usable(from.pool);
-    this.links.link(to, driver.volumes.path(spec, refOf(to)));
-    this.links.followSnapshots(to, driver.snapshots.directory(spec, refOf(to)));
-    this.links.unlink(from);
-    this.links.unlinkSnapshots(from);
+    await this.links.link(to, driver.volumes.path(spec, refOf(to)));
+    await this.links.followSnapshots(to, driver.snapshots.directory(spec, refOf(to)));
+    await this.links.unlink(from);
+    await this.links.unlinkSnapshots(from);
   }
 }

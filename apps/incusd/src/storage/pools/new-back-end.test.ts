@@ -49,7 +49,7 @@ const backEnd: TreeBackEnd = {
   fill: (pool) => ({ source: pool.path }),
   create: (pool) => Promise.resolve(pool.config),
   mount: async (pool) => {
-    makeFolders(pool);
+    await makeFolders(pool);
     return { trees };
   },
   unmount: () => Promise.resolve(),

@@ -173,7 +173,7 @@ export class PoolsReconciler {
   private async makeHere(pool: StoragePoolRecord): Promise<void> {
     const driver = await this.drivers.require(pool.driver);
     const asked = this.mounts.specOf(pool);
-    const filled = { ...asked, config: { ...asked.config, ...driver.pools.fillConfig(asked) } };
+    const filled = { ...asked, config: { ...asked.config, ...(await driver.pools.fillConfig(asked)) } };
     // Removes the remains of an attempt that a crash interrupted. Fails if they hold volumes.
     await driver.pools.abandon(filled);
     await Undo.run(async (undo) => {

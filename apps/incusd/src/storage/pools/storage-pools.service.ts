@@ -114,7 +114,7 @@ export class StoragePoolsService {
     const driver = await this.drivers.require(post.driver);
     driver.pools.validate(post.config);
     const asked = this.mounts.specOf(post);
-    const filled = { ...asked, config: { ...post.config, ...driver.pools.fillConfig(asked) } };
+    const filled = { ...asked, config: { ...post.config, ...(await driver.pools.fillConfig(asked)) } };
     let spec = filled;
     const mount = (undo: Undo): Promise<void> => {
       undo.add('remove the pool', () => driver.pools.delete(spec));

@@ -1,7 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { ifPresent } from '../../host/files/if-present.js';
-import { flushFile } from '../flush-file.js';
-import { type BigIntStats, open, readdir, stat } from '../../host/lanes/files.js';
+import { type BigIntStats, open, readdir, stat, syncPath } from '../../host/lanes/files.js';
 
 /** Longer than a step of the kernel's clock for file times, and than one of a file system that stores whole seconds. */
 const TICK_MS = 25;
@@ -40,7 +39,7 @@ export const isProvable = async (path: string): Promise<boolean> => (await stat(
 export async function takeProof(path: string): Promise<string | undefined> {
   if (!(await isProvable(path))) return undefined;
   // A power cut could otherwise undo writes and leave the file's times as they are.
-  await flushFile(path);
+  await syncPath(path);
   const found = await freshStats(path);
   // A write within the same step of the clock would not change the times.
   await pause(found.ctimeNs % 1_000_000_000n === 0n ? COARSE_TICK_MS : TICK_MS);

@@ -14,32 +14,32 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(parent, { recursive: true, force: true }));
 
-test('a volume that was never filled goes at once, and links with it, not what they lead to', () => {
+test('a volume that was never filled goes at once, and links with it, not what they lead to', async () => {
   writeFileSync(join(parent, 'precious'), '');
   symlinkSync(join(parent, 'precious'), join(folder, 'link'));
-  expect(removeSmallFolder(folder)).toBe(true);
+  expect(await removeSmallFolder(folder)).toBe(true);
   expect(readdirSync(parent)).toEqual(['precious']);
 });
 
-test('what holds something is left to others', () => {
+test('what holds something is left to others', async () => {
   writeFileSync(join(folder, 'rootfs', 'file'), '');
-  expect(removeSmallFolder(folder)).toBe(false);
+  expect(await removeSmallFolder(folder)).toBe(false);
   expect(existsSync(join(folder, 'rootfs', 'file'))).toBe(true);
 });
 
-test('so is a link in the place of the folder', () => {
+test('so is a link in the place of the folder', async () => {
   symlinkSync(folder, join(parent, 'moved'));
-  expect(removeSmallFolder(join(parent, 'moved'))).toBe(false);
+  expect(await removeSmallFolder(join(parent, 'moved'))).toBe(false);
   expect(readdirSync(folder).sort()).toEqual(['backup.yaml', 'rootfs']);
 });
 
-test('so are large files, many of them, and what is not there', () => {
+test('so are large files, many of them, and what is not there', async () => {
   writeFileSync(join(folder, 'disk.img'), '');
   truncateSync(join(folder, 'disk.img'), 2 << 20);
-  expect(removeSmallFolder(folder)).toBe(false);
+  expect(await removeSmallFolder(folder)).toBe(false);
   expect(readdirSync(folder).sort()).toEqual(['backup.yaml', 'disk.img', 'rootfs']);
   truncateSync(join(folder, 'disk.img'), 0);
   for (let at = 0; at < 10; at++) writeFileSync(join(folder, `${at}`), '');
-  expect(removeSmallFolder(folder)).toBe(false);
-  expect(removeSmallFolder(join(parent, 'nothing'))).toBe(false);
+  expect(await removeSmallFolder(folder)).toBe(false);
+  expect(await removeSmallFolder(join(parent, 'nothing'))).toBe(false);
 });

@@ -1,31 +1,31 @@
 import { join } from 'node:path';
-import { lstatSync, readdirSync, rmdirSync, unlinkSync } from '../lanes/blocking.js';
+import { lstat, readdir } from '../lanes/files.js';
+import { isLaneFault } from '../lanes/lane.js';
+import { change, runStep } from '../lanes/steps.js';
 
 /** A directory with more entries is not small. */
 const ENTRIES_MAX = 8;
-/** To remove a large file takes the file system a while, in which this thread would do nothing else. */
+/** Removing a large file takes a while, and only a program can be stopped. */
 const FILE_BYTES_MAX = 1 << 20;
 
 /**
- * Removes a directory of a few small files and empty directories, such as a volume that was never filled, by this thread: neither a program nor
- * another thread is worth starting for it. Directories that hold something refuse to go. Nothing may be mounted on the directory itself.
- * @returns Whether nothing is left. Whoever hears that something is goes the thorough way, which meets the reason again.
+ * Removes a directory of a few small files and empty directories, such as a volume that was never filled, without starting a program.
+ * Nothing may be mounted on the directory itself.
+ * @returns Whether nothing is left. Otherwise the caller removes it recursively, which reports the reason.
  */
-export function removeSmallFolder(path: string): boolean {
+export async function removeSmallFolder(path: string): Promise<boolean> {
   try {
     // What a link leads to is not ours to empty.
-    if (!lstatSync(path).isDirectory()) return false;
-    const entries = readdirSync(path).map((name) => join(path, name));
+    if (!(await lstat(path)).isDirectory()) return false;
+    const entries = (await readdir(path)).map((name) => join(path, name));
     if (entries.length > ENTRIES_MAX) return false;
-    const found = entries.map((entry) => lstatSync(entry));
+    const found = await Promise.all(entries.map((entry) => lstat(entry)));
     if (found.some((entry) => !entry.isDirectory() && entry.size > FILE_BYTES_MAX)) return false;
-    for (const [at, entry] of entries.entries()) {
-      if (found[at]?.isDirectory() === true) rmdirSync(entry);
-      else unlinkSync(entry);
-    }
-    rmdirSync(path);
+    const removals = entries.map((entry, at) => (found[at]?.isDirectory() === true ? change.rmdir(entry) : change.unlink(entry)));
+    await runStep(...removals, change.rmdir(path));
     return true;
-  } catch {
+  } catch (error) {
+    if (isLaneFault(error)) throw error;
     return false;
   }
 }

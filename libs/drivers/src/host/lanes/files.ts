@@ -65,7 +65,7 @@ export async function isPresent(path: string): Promise<boolean> {
     if (answer === undefined) await fs.access(path);
     return answer?.value !== -1;
   } catch (error) {
-    if (isMissing(error)) return false;
+    if (isMissing(error) || (error as NodeJS.ErrnoException).code === 'ENAMETOOLONG') return false;
     throw error;
   }
 }

@@ -37,6 +37,8 @@ export interface LaneOptions extends LaneName {
 export interface StepOptions extends Pick<Step, 'into'> {
   /** The process that has the file open. Such a step belongs to a transfer that has begun, so it waits instead of being refused. */
   readonly helper?: Helper;
+  /** It completes a change that has taken effect, so it waits instead of being refused. */
+  readonly mustRun?: boolean;
   /** Lets the caller of an `open` give up. Gets the answer if it comes after that. */
   readonly onLateAnswer?: ((answer: Answer, helper: Helper) => void) | undefined;
 }
@@ -52,6 +54,7 @@ interface Task extends StepOptions {
   isAbandoned: boolean;
 }
 
+const isOwed = ({ helper, mustRun }: StepOptions): boolean => helper !== undefined || mustRun === true;
 const isProbe = ({ calls }: Task): boolean => calls[0]?.kind === 'probe';
 const onlyReads = ({ calls, onLateAnswer }: Task): boolean => onLateAnswer !== undefined || calls.every((call) => traitsOf(call).reads);
 
@@ -125,7 +128,7 @@ export class Lane implements LaneName {
   /** Runs the calls in order, until one fails. @throws The error of `node:fs`, or a Fault `unavailable` */
   run(calls: readonly Call[], options: StepOptions = {}): Promise<Answer & { readonly helper: Helper }> {
     return new Promise((resolve, reject) => {
-      if (options.helper === undefined) this.admit();
+      if (!isOwed(options)) this.admit();
       const task = { ...options, calls, resolve, reject, ageMs: 0, isAbandoned: false };
       if (this.needsProof(task)) {
         this.unproven.add(task);
@@ -199,7 +202,7 @@ export class Lane implements LaneName {
 
   private needsProof(task: Task): boolean {
     if (!this.hasAnswered) return true;
-    if (this.kind === 'system' || this.options.probed === undefined || task.helper !== undefined) return false;
+    if (this.kind === 'system' || this.options.probed === undefined || isOwed(task)) return false;
     // An unmount is the way to get rid of a stalled file system.
     if (task.calls[0]?.kind === 'umount' || (task.calls.length > 0 && onlyReads(task))) return false;
     return performance.now() - this.provenAtMs > PROOF_MS;
@@ -281,7 +284,7 @@ export class Lane implements LaneName {
   private giveUp(): void {
     const { isClosed } = this;
     for (const task of [...this.unproven, ...this.waiting, ...this.running]) {
-      if (task.helper !== undefined || task.isAbandoned || isProbe(task) || (!isClosed && task.ageMs < DEADLINE_MS)) continue;
+      if (isOwed(task) || task.isAbandoned || isProbe(task) || (!isClosed && task.ageMs < DEADLINE_MS)) continue;
       const hasBegun = !this.unproven.delete(task) && !this.waiting.delete(task);
       if (hasBegun && !onlyReads(task)) continue;
       task.isAbandoned = true;

@@ -104,10 +104,18 @@ export const tolerating = (tolerated: ErrorCode, { call, ...rest }: FileChange):
 /**
  * Makes changes in order, until one fails. They must be on one disk. The lane gets them in one message, and refuses either all or none.
  */
-export async function runStep(...changes: readonly FileChange[]): Promise<void> {
+export const runStep = (...changes: readonly FileChange[]): Promise<void> => send(changes, false);
+
+/** As {@link runStep}, but never refused: for changes that must follow one that has taken effect, such as a program's. */
+export const completeStep = (...changes: readonly FileChange[]): Promise<void> => send(changes, true);
+
+async function send(changes: readonly FileChange[], mustRun: boolean): Promise<void> {
   const lane = changes[0] && (await lanes.of(...changes[0].place));
   if (lane === undefined) return runDirectly(changes);
-  await lane.run(changes.map(({ call }) => call));
+  await lane.run(
+    changes.map(({ call }) => call),
+    { mustRun },
+  );
   for (const { call, place } of changes) if (call.kind === 'symlink' || call.kind === 'rename') lanes.forgetLink(place[0]);
 }
 

@@ -2,7 +2,7 @@
 import { pipeline } from 'node:stream/promises';
 import { type ReaderOptions, type RunningProcess, startReader } from '../../host/programs/process.js';
 import { createReadStream } from '../../host/lanes/streams.js';
-import { readFileSync } from '../../host/lanes/blocking.js';
+import { readFile } from '../../host/lanes/files.js';
 
 export interface PackedFile {
   readonly file: string;
@@ -74,18 +74,22 @@ export async function startOnPacked(
   return { ...program, exited, bytesRead };
 }
 
-/** How far a program has read its standard input, in bytes. */
+/** How far a program had read its standard input when it was last asked, in bytes. */
 function inputPosition(pid: number): () => number {
-  let [bytes, askedAtMs] = [0, performance.now()];
+  let bytes = 0;
+  let askedAtMs = performance.now();
+  let failure: Error | undefined;
   return () => {
+    if (failure !== undefined) throw failure;
     if (performance.now() - askedAtMs < POSITION_INTERVAL_MS) return bytes;
     askedAtMs = performance.now();
-    try {
-      bytes = Number(/^pos:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/0`, 'latin1'))?.[1] ?? bytes);
-    } catch (error) {
-      // The program has ended, or is not ours to inspect once it runs as nobody. Its exit status is checked separately.
-      if (!['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-    }
+    readFile(`/proc/${pid}/fdinfo/0`, 'latin1').then(
+      (text) => (bytes = Number(/^pos:\s*(\d+)/.exec(text)?.[1] ?? bytes)),
+      (error: NodeJS.ErrnoException) => {
+        // The program has ended, or is not ours to inspect once it runs as nobody. Its exit status is checked separately.
+        if (!['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes(error.code ?? '')) failure = error;
+      },
+    );
     return bytes;
   };
 }

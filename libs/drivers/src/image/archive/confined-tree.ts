@@ -14,6 +14,7 @@ import {
   type Stats,
   unlink,
 } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 
 /** The same number on every architecture we run on; Node has no name for it. */
 const O_PATH = 0o10000000;
@@ -56,6 +57,7 @@ export class ConfinedTree {
     try {
       return new ConfinedTree(await open(path, DIRECTORY));
     } catch (cause) {
+      if (isLaneFault(cause)) throw cause;
       throw new Fault('internal', `Failed to open the directory ${basename(path)}`, { path }, { cause });
     }
   }

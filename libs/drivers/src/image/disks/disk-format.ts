@@ -1,5 +1,4 @@
 /** Recognises the file formats of virtual disks by their signatures. File names count for nothing. */
-import { closeSync, fstatSync, openSync, readSync } from '../../host/lanes/blocking.js';
 import { constants, open } from '../../host/lanes/files.js';
 
 /**
@@ -67,19 +66,20 @@ export async function readEnds(file: string): Promise<FileEnds> {
 /** As {@link diskFormatOf}. A guest can write any signature into its own raw disk: never choose QEMU's driver for such a file by this. */
 export const detectDiskFormat = async (file: string): Promise<DiskFormat | undefined> => diskFormatOf(await readEnds(file));
 
-/** As {@link detectDiskFormat}, for checks that cannot wait. It reads at most two sectors, and only of a regular file. */
-export function detectDiskFormatSync(file: string, { withFooter = true } = {}): DiskFormat | undefined {
-  const descriptor = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
+/** As {@link detectDiskFormat}, for a path that a user named. It reads at most two sectors, and only of a regular file. */
+export async function formatOfHostFile(path: string, { withFooter = true } = {}): Promise<DiskFormat | undefined> {
+  const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
-    const found = fstatSync(descriptor);
+    const found = await file.stat();
     // Files in /proc claim to be empty, and some of them block.
     if (!found.isFile() || found.size === 0) return undefined;
-    const sectorAt = (position: number): Buffer => {
-      const sector = Buffer.alloc(SECTOR_BYTES);
-      return sector.subarray(0, readSync(descriptor, sector, 0, SECTOR_BYTES, position));
+    const sectorAt = async (position: number): Promise<Buffer> => {
+      const { buffer, bytesRead } = await file.read(Buffer.alloc(SECTOR_BYTES), 0, SECTOR_BYTES, position);
+      return buffer.subarray(0, bytesRead);
     };
-    return diskFormatOf({ head: sectorAt(0), tail: withFooter ? sectorAt(Math.max(found.size - SECTOR_BYTES, 0)) : Buffer.alloc(0) });
+    const tail = withFooter ? await sectorAt(Math.max(found.size - SECTOR_BYTES, 0)) : Buffer.alloc(0);
+    return diskFormatOf({ head: await sectorAt(0), tail });
   } finally {
-    closeSync(descriptor);
+    await file.close();
   }
 }

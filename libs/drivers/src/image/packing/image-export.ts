@@ -4,6 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { detectPacking } from '../archive/compression.js';
 import { createReadStream } from '../../host/lanes/streams.js';
 import { stat } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 
 export interface ExportRequest {
   readonly fingerprint: string;
@@ -78,10 +79,14 @@ async function describeFile(path: string): Promise<{ extension: string; sizeByte
     const { size, mtimeMs } = await stat(path);
     const extension = await detectPacking(path).then(
       (packing) => packing.extension,
-      () => '',
+      (error: unknown) => {
+        if (isLaneFault(error)) throw error;
+        return '';
+      },
     );
     return { extension, sizeBytes: size, modifiedMs: mtimeMs };
   } catch (cause) {
+    if (isLaneFault(cause)) throw cause;
     throw new Fault('internal', 'Image files are missing', { path }, { cause });
   }
 }

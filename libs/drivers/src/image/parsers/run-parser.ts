@@ -7,8 +7,7 @@ import { NOBODY } from '../../host/programs/confinement.js';
 import { type RunningProcess, sandbox, start, startReader } from '../../host/programs/process.js';
 import { decompressorOf, writeTo } from '../archive/archive-stream.js';
 import { type PackedFile, startOnPacked } from '../archive/arriving-file.js';
-import { existsSync } from '../../host/lanes/blocking.js';
-import { chown, lstat } from '../../host/lanes/files.js';
+import { chown, isPresent, lstat } from '../../host/lanes/files.js';
 import { type Guest, GuestSchema } from './guest.js';
 import type { Command } from './main.js';
 import { EXTENT_TYPES, type VmdkDescriptor } from './vmdk-descriptor.js';
@@ -62,7 +61,7 @@ export async function parseTpmState(store: Buffer, signal?: AbortSignal): Promis
 
 /** @param disk A raw disk. @returns The path of a boot loader that the firmware would not find by itself */
 export async function efiLoaderOf(disk: string, architecture: string): Promise<string | undefined> {
-  const { argv, reads } = commandLine('efi-loader', architecture === 'aarch64' ? 'aa64' : 'x64');
+  const { argv, reads } = await commandLine('efi-loader', architecture === 'aarch64' ? 'aa64' : 'x64');
   const path = await answerOf(await startReader(argv, disk, { reads, dropsRoot: true }), withDeadline());
   return (
     z
@@ -90,12 +89,12 @@ export async function extractVma(
   targets: ReadonlyMap<string, string>,
   { signal, onWritten }: ExtractOptions,
 ): Promise<void> {
-  const { argv, reads } = commandLine('extract-vma', JSON.stringify([...targets]));
+  const { argv, reads } = await commandLine('extract-vma', JSON.stringify([...targets]));
   const decompressor = await decompressorOf(packed.file);
   // Without the sandbox the pipeline starts as root, and only the parser changes its user.
   const isRoot = process.getuid?.() === 0 && (await sandbox.lack()) !== undefined;
   const pipeline = `{ { ${isRoot ? AS_NOBODY : ''} ${decompressor?.join(' ') ?? ''} || echo '{"isDamaged":true}' >&3; } | "$@"; } 3>&1`;
-  const widen = existsSync(sandbox.sidecar) ? [sandbox.sidecar, 'widen'] : [];
+  const widen = (await isPresent(sandbox.sidecar)) ? [sandbox.sidecar, 'widen'] : [];
   const owns = [...targets.values()];
   const owners = await Promise.all(owns.map(async (path) => ({ path, owner: await lstat(path) })));
   try {
@@ -110,10 +109,13 @@ export async function extractVma(
 const withDeadline = (signal?: AbortSignal): AbortSignal => AbortSignal.any([AbortSignal.timeout(PARSE_MS), ...(signal ? [signal] : [])]);
 
 /** The bundle beside the daemon's, or the compiler's output with the checkout around it. */
-function commandLine(command: Command, argument: string): { readonly argv: [string, ...string[]]; readonly reads: string[] } {
+async function commandLine(
+  command: Command,
+  argument: string,
+): Promise<{ readonly argv: [string, ...string[]]; readonly reads: string[] }> {
   const bundle = fileURLToPath(new URL('./incusd-parsers.cjs', import.meta.url));
   const root = fileURLToPath(new URL('../../../../..', import.meta.url));
-  const [script, needs] = existsSync(bundle) ? [bundle, bundle] : [join(root, 'libs/drivers/dist/image/parsers/main.js'), root];
+  const [script, needs] = (await isPresent(bundle)) ? [bundle, bundle] : [join(root, 'libs/drivers/dist/image/parsers/main.js'), root];
   return {
     argv: [process.execPath, '--max-old-space-size=512', script, command, argument],
     reads: [needs, process.execPath, join(dirname(process.execPath), '../lib')],
@@ -121,7 +123,7 @@ function commandLine(command: Command, argument: string): { readonly argv: [stri
 }
 
 async function feed(command: Command, input: Input, options: RunOptions): Promise<unknown> {
-  const { argv, reads } = commandLine(command, options.argument ?? '');
+  const { argv, reads } = await commandLine(command, options.argument ?? '');
   const program = await start(argv, { env: {}, confinement: { user: 'reader', reads } });
   let inputFailure: unknown;
   const send = async (): Promise<void> => {

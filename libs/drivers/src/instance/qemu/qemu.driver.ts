@@ -3,7 +3,6 @@ import type { Duplex, Readable } from 'node:stream';
 import { isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { Fault } from '@incus/base/fault.js';
-import { closeDescriptor } from '../../host/files/descriptors.js';
 import type { ChangeRecords } from '../../disk/changes/change-records.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { connectToSocket } from '../../host/sockets/unix-connection.js';
@@ -45,7 +44,7 @@ import { isExported } from './nbd/snapshot-server.js';
 import { nvramFile } from './firmware/nvram/nvram-file.js';
 import { SOCKETS } from './command-line/qemu-config.js';
 import { RunningVm } from './process/running-vm.js';
-import { openStateAsync, writeThen } from './migration/saved-state.js';
+import { openState, writeThen } from './migration/saved-state.js';
 import { takeScreenshot } from './process/screenshot.js';
 import { connectToVnc } from './process/vnc-connection.js';
 import type { GuestProblem, MemoryShortfall } from '../guest-reports.js';
@@ -115,17 +114,17 @@ export class QemuDriver
 
   async start(spec: VmSpec, signal: AbortSignal): Promise<InstanceHandle> {
     checkImageRequirements(spec);
-    refuseWrappedDisks(spec.disks);
+    await refuseWrappedDisks(spec.disks);
     requireEnoughMemory(spec, await this.runtime.usableHost(spec));
     return launch(this.runtime, spec, signal, undefined);
   }
 
   async startFromState(spec: VmSpec, path: string, signal: AbortSignal): Promise<InstanceHandle> {
-    const saved = await openStateAsync(path);
+    const saved = await openState(path);
     try {
       return await launch(this.runtime, spec, signal, saved);
     } finally {
-      await closeDescriptor(saved.descriptor);
+      await saved.channel.close();
     }
   }
 

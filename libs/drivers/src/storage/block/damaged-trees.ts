@@ -3,7 +3,7 @@ import { Fault, publicMessageOf } from '@incus/base/fault.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { COVER, isMountPoint, unmountPlace } from './mounted-places.js';
 import { type OnProblem, runOk } from '../programs/programs.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 
 /** The volumes of a pool that could not be mounted or activated. The pool works without them, and each use tries again. */
 export class DamagedTrees {
@@ -26,7 +26,7 @@ export class DamagedTrees {
   async add(path: string, error?: unknown): Promise<void> {
     if (error !== undefined) this.onProblem(`Volume "${relative(this.pool.path, path)}" of pool "${this.pool.name}" is unusable`, error);
     if (this.covered.get(path) === true) return;
-    const isExposed = existsSync(path) && !(await isMountPoint(path));
+    const isExposed = (await isPresent(path)) && !(await isMountPoint(path));
     this.covered.set(path, isExposed);
     if (isExposed) await runOk(['mount', '-t', 'tmpfs', '-o', 'ro,size=4k,mode=0', '--', COVER, path]);
   }

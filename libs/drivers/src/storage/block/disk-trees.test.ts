@@ -81,7 +81,7 @@ class FolderTrees implements DiskTrees {
 
   async freeze(source: CopySource, path: string): Promise<boolean> {
     if ('snapshot' in source.from) return false;
-    makePlace(join(path, '..'));
+    await makePlace(join(path, '..'));
     await this.copy(source, path);
     return true;
   }
@@ -93,12 +93,12 @@ class FolderTrees implements DiskTrees {
   async move(from: string, to: string): Promise<void> {
     // As on LVM.
     if (/-snapshots\/[^/]+$/.test(from)) {
-      makePlace(to);
+      await makePlace(to);
       for (const name of readdirSync(from)) await this.move(join(from, name), join(to, name));
       return rmSync(from, { recursive: true });
     }
     await this.life.change();
-    makePlace(join(to, '..'));
+    await makePlace(join(to, '..'));
     renameSync(from, to);
   }
 
@@ -126,8 +126,8 @@ const NO_LIMITS: TreeLimits = {
 /** Finds what there is as pools of logical volumes do. */
 async function mount(pool: PoolSpec, life: Life): Promise<MountedTrees> {
   const disks = disksOf(pool);
-  makeFolders(pool);
-  for (const folder of [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, FORMER, STAGING]) makePlace(join(disks.path, folder));
+  await makeFolders(pool);
+  for (const folder of [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, FORMER, STAGING]) await makePlace(join(disks.path, folder));
   for (const place of [pool, disks])
     for (const name of readdirSync(join(place.path, STAGING))) rmSync(join(place.path, STAGING, name), { recursive: true });
   // A directory of a custom volume only says that there is a disk.
@@ -140,7 +140,7 @@ async function mount(pool: PoolSpec, life: Life): Promise<MountedTrees> {
   const empty = emptyPlaces(pool, placesIn(disks));
   for (const path of placesIn(pool))
     if (/^(custom|\.former\/custom)/.test(relative(pool.path, path)) && !empty.has(path)) rmSync(path, { recursive: true });
-  for (const path of empty.keys()) makePlace(path);
+  for (const path of empty.keys()) await makePlace(path);
   for (const folder of folders.filter((name) => name.endsWith('-snapshots')))
     for (const path of below(join(pool.path, folder))) if (readdirSync(path).length === 0) rmSync(path, { recursive: true });
   const trees = new TreesWithDisks(pool, new FolderTrees(life), new FolderTrees(life), NO_LIMITS, (_what, error) => {
@@ -178,12 +178,12 @@ const partsOf = (path: string, { type }: VolumeRef): string[] => [
   join(disksOf(pool).path, relative(pool.path, path)),
   ...(type === 'custom' ? [] : [path]),
 ];
-function write(path: string, volume: VolumeRef, text: string): void {
+async function write(path: string, volume: VolumeRef, text: string): Promise<void> {
   for (const part of partsOf(path, volume)) {
-    makePlace(part);
+    await makePlace(part);
     writeFileSync(join(part, 'text'), text);
   }
-  makePlace(path);
+  await makePlace(path);
 }
 function read(path: string, volume: VolumeRef): string | undefined {
   if (!existsSync(path)) return undefined;
@@ -243,8 +243,8 @@ const STEPS: Readonly<Record<string, Step>> = {
 async function prepare(volume: VolumeRef, ...snapshots: readonly string[]): Promise<void> {
   rmSync(pool.path, { recursive: true, force: true });
   await driverOf(new Life()).pools.mount(pool);
-  write(volumePath(pool, volume), volume, 'new');
-  for (const name of snapshots) write(snapshotPath(pool, snapshotOf(volume, name)), volume, 'old');
+  await write(volumePath(pool, volume), volume, 'new');
+  for (const name of snapshots) await write(snapshotPath(pool, snapshotOf(volume, name)), volume, 'old');
 }
 
 test.each(KINDS.flatMap((volume) => Object.entries(STEPS).map(([name, step]) => ({ type: volume.type, name, volume, step }))))(

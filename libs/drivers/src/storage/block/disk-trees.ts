@@ -9,25 +9,18 @@ import { DEVICE_LINK, DISK_FILE, diskIn, fileDisk, ROUNDING_BYTES, type VolumeDi
 import type { CopySource, PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
-import { arrangeDiskPlaces, arrangePlaces, type Mountable } from './mounted-places.js';
+import { arrangeDiskPlaces, arrangePlaces, hasPlace, type Mountable } from './mounted-places.js';
 import type { TreeLimits } from '../trees/back-end.js';
 import { removeTree } from '../trees/tree-removal.js';
 import { cloneBriefly, type FileTrees, type ForeignObject, type ForeignSearch, type Trees } from '../trees/trees.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import { copyBesideDisk, isDisk, stateBytesOf } from '../layout/volume-content.js';
 import { disksOf, FORMER, inSnapshots, sourcePath, STAGING, STEPS } from '../layout/volume-layout.js';
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-  writeFileSync,
-} from '../../host/lanes/blocking.js';
-import { open } from '../../host/lanes/files.js';
+import { isPresent, lstat, mkdir, readdir, readFile, realpath, rm, rmdir, syncPath } from '../../host/lanes/files.js';
+import { change, completeStep, runStep } from '../../host/lanes/steps.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { removeIfEmpty } from '../tree-driver/tree-paths.js';
+import { matching } from '../trees/matching.js';
 
 /** Trees that are disks. Their paths are those of their volumes, in the places of {@link disksOf}. */
 export interface DiskTrees extends FileTrees {
@@ -43,7 +36,7 @@ export interface DiskTrees extends FileTrees {
 
 /** Makes and sizes the disk at a place. */
 export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): VolumeDisk {
-  const device = (): string => realpathSync(join(place, DEVICE_LINK));
+  const device = (): Promise<string> => realpath(join(place, DEVICE_LINK));
   const resized = async (bytes: number): Promise<string> => {
     await disks.resize(place, bytes, volume);
     return device();
@@ -51,10 +44,10 @@ export function diskAt(disks: DiskTrees, place: string, volume?: VolumeSpec): Vo
   return {
     file: undefined,
     fit: async (bytes) => {
-      if (!existsSync(place)) return resized(bytes);
-      const missing = bytes - bytesOf(device());
+      if (!(await isPresent(place))) return resized(bytes);
+      const missing = bytes - (await bytesOf(await device()));
       if (missing <= -ROUNDING_BYTES) throw invalid('Block volumes cannot be shrunk');
-      return missing <= 0 ? device() : resized(bytes);
+      return missing <= 0 ? await device() : resized(bytes);
     },
     renew: async (bytes) => {
       await disks.discard(place);
@@ -105,25 +98,26 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async clonesAtomically(from: string): Promise<boolean> {
-    return !this.hasDisk(from) && (await this.files.clonesAtomically?.(from)) === true;
+    return !(await this.hasDisk(from)) && (await this.files.clonesAtomically?.(from)) === true;
   }
 
   async formatOf(path: string): Promise<VolumeSpec['config']> {
-    return this.hasDisk(path) ? {} : ((await this.files.formatOf?.(path)) ?? {});
+    return (await this.hasDisk(path)) ? {} : ((await this.files.formatOf?.(path)) ?? {});
   }
 
-  reservedBytes(path: string): number | undefined {
-    return this.hasDisk(path) ? undefined : this.files.reservedBytes?.(path);
+  async reservedBytes(path: string): Promise<number | undefined> {
+    return (await this.hasDisk(path)) ? undefined : await this.files.reservedBytes?.(path);
   }
 
   async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
-    if (this.hasDisk(path) && before !== undefined) requireUnchanged(before.config, volume.config, this.disks.fixedKeys);
-    if (this.hasDisk(path)) await this.disks.configureDisk?.(this.placeOf(path), volume, before);
-    if (!this.isBare(path)) await this.limits.configure?.(path, volume, before);
+    if ((await this.hasDisk(path)) && before !== undefined) requireUnchanged(before.config, volume.config, this.disks.fixedKeys);
+    if (await this.hasDisk(path)) await this.disks.configureDisk?.(this.placeOf(path), volume, before);
+    if (!(await this.isBare(path))) await this.limits.configure?.(path, volume, before);
   }
 
-  disk(path: string): VolumeDisk {
-    return existsSync(join(path, DISK_FILE)) ? fileDisk(path) : diskAt(this.disks, this.placeOf(path), this.planned.get(path));
+  async disk(path: string): Promise<VolumeDisk> {
+    const isFile = (await ifPresent(lstat(join(path, DISK_FILE))))?.isFile() === true;
+    return isFile ? fileDisk(path) : diskAt(this.disks, this.placeOf(path), this.planned.get(path));
   }
 
   async copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
@@ -134,7 +128,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
     const { type } = source.from;
     await this.make(path, { content: 'block', diskName: '', config: {}, ...volume, type });
     if (type !== 'custom') await copyBesideDisk(from, path);
-    await copyDisk(disk, this.disk(path), signal);
+    await copyDisk(disk, await this.disk(path), signal);
   }
 
   clone(from: string, path: string, signal: AbortSignal): Promise<void> {
@@ -147,18 +141,18 @@ export class TreesWithDisks implements Trees, TreeLimits {
 
   protected async cloneParts(from: string, path: string, clone: ClonePart): Promise<void> {
     await this.activate(from);
-    if (this.hasDisk(from)) {
+    if (await this.hasDisk(from)) {
       await this.flush(from);
       await clone(this.disks, this.placeOf(from), this.placeOf(path));
     }
-    if (this.isBare(from)) this.makeBare(path);
+    if (await this.isBare(from)) await this.makeBare(path);
     else await clone(this.files, from, path);
   }
 
   /** Beside a disk there are few files. */
   async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
     await this.activate(image);
-    const hasDisk = this.hasDisk(image);
+    const hasDisk = await this.hasDisk(image);
     if (hasDisk) await this.disks.cloneImage(this.placeOf(image), this.placeOf(path), signal, volume);
     await this.files.cloneImage(image, path, signal, hasDisk && volume !== undefined ? besideDisk(volume) : volume);
   }
@@ -166,24 +160,24 @@ export class TreesWithDisks implements Trees, TreeLimits {
   async freeze(source: CopySource, path: string): Promise<boolean> {
     const from = sourcePath(source);
     if (source.pool.path === this.pool.path) await this.activate(from);
-    if (source.pool.path !== this.pool.path || !this.hasDisk(from)) return this.files.freeze(source, path);
+    if (source.pool.path !== this.pool.path || !(await this.hasDisk(from))) return this.files.freeze(source, path);
     await this.rejoinDisk(path);
     await this.flush(from);
     return this.journaled({ to: path }, async () => {
       if (!(await this.disks.freeze({ ...source, pool: disksOf(source.pool) }, this.placeOf(path)))) return false;
-      if (this.isBare(from)) mkdirSync(path, { mode: 0o700 });
+      if (await this.isBare(from)) await mkdir(path, { mode: 0o700 });
       else await this.files.freeze(source, path);
       return true;
     });
   }
 
   async seal(path: string): Promise<void> {
-    if (this.hasDisk(path)) await this.disks.seal(this.placeOf(path));
-    if (!this.isBare(path)) await this.files.seal(path);
+    if (await this.hasDisk(path)) await this.disks.seal(this.placeOf(path));
+    if (!(await this.isBare(path))) await this.files.seal(path);
   }
 
   async rewrite(path: string, work: (path: string) => Promise<void>): Promise<void> {
-    if (this.isBare(path)) await work(path);
+    if (await this.isBare(path)) await work(path);
     else await this.files.rewrite(path, work);
   }
 
@@ -194,33 +188,33 @@ export class TreesWithDisks implements Trees, TreeLimits {
     await this.damaged.delete(from);
     try {
       await this.moveParts(from, to, volume, async (trees, source, target) => {
-        await trees.move(source, target, volume).catch((error: unknown) => {
-          if (existsSync(source) || !existsSync(target)) throw error;
+        await trees.move(source, target, volume).catch(async (error: unknown) => {
+          if ((await isPresent(source)) || !(await isPresent(target))) throw error;
         });
       });
     } finally {
-      await this.damaged.add(existsSync(from) ? from : to);
+      await this.damaged.add((await isPresent(from)) ? from : to);
     }
   }
 
   private async moveParts(from: string, to: string, volume: VolumeSpec | undefined, move: MovePart): Promise<void> {
     this.planned.delete(from);
-    if (!this.hasDisk(from)) return move(this.files, from, to, volume);
+    if (!(await this.hasDisk(from))) return move(this.files, from, to, volume);
     // The disk of a new volume may be younger than its limits.
     if (volume !== undefined) await this.disks.configureDisk?.(this.placeOf(from), volume);
-    await this.journaled(this.stepOf(from, to), async () => {
-      const isBare = this.isBare(from);
+    await this.journaled(await this.stepOf(from, to), async () => {
+      const isBare = await this.isBare(from);
       await move(this.disks, this.placeOf(from), this.placeOf(to));
-      if (isBare) renameSync(from, to);
+      if (isBare) await completeStep(change.rename(from, to));
       else await move(this.files, from, to, volume);
       this.bare.delete(from);
-      removeEmptyFolder(this.placeOf(from));
+      await removeEmptyFolder(this.placeOf(from));
     });
   }
 
   async reach(path: string): Promise<void> {
-    if (this.hasDisk(path)) await this.disks.reach(this.placeOf(path));
-    if (!this.isBare(path)) await this.files.reach(path);
+    if (await this.hasDisk(path)) await this.disks.reach(this.placeOf(path));
+    if (!(await this.isBare(path))) await this.files.reach(path);
   }
 
   async activate(path: string): Promise<void> {
@@ -229,7 +223,8 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async foreignObjects(paths: readonly string[], search: ForeignSearch): Promise<ForeignObject[]> {
-    const [files, disks] = [paths.filter((path) => !this.isBare(path)), paths.filter((path) => this.hasDisk(path))];
+    const files = await matching(paths, async (path) => !(await this.isBare(path)));
+    const disks = await matching(paths, (path) => this.hasDisk(path));
     const restored = search.restored === undefined ? undefined : this.placeOf(search.restored);
     const places = disks.map((path) => this.placeOf(path));
     return [
@@ -239,21 +234,23 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async asForeign(path: string): Promise<ForeignObject[]> {
-    const ofDisk = this.hasDisk(path) ? await this.disks.asForeign?.(this.placeOf(path)) : [];
-    return [...(ofDisk ?? []), ...((this.isBare(path) ? [] : await this.files.asForeign?.(path)) ?? [])];
+    const ofDisk = (await this.hasDisk(path)) ? await this.disks.asForeign?.(this.placeOf(path)) : [];
+    return [...(ofDisk ?? []), ...(((await this.isBare(path)) ? [] : await this.files.asForeign?.(path)) ?? [])];
   }
 
   async carrySettings(former: string, path: string): Promise<void> {
-    if (this.hasDisk(former) && this.hasDisk(path)) await this.disks.carrySettings?.(this.placeOf(former), this.placeOf(path));
-    if (!this.isBare(former) && !this.isBare(path)) await this.files.carrySettings?.(former, path);
+    if ((await this.hasDisk(former)) && (await this.hasDisk(path)))
+      await this.disks.carrySettings?.(this.placeOf(former), this.placeOf(path));
+    if (!(await this.isBare(former)) && !(await this.isBare(path))) await this.files.carrySettings?.(former, path);
   }
 
   async discard(path: string): Promise<void> {
     await this.rejoinDisk(path);
     this.planned.delete(path);
-    const [hasDisk, isBare] = [this.hasDisk(path), this.isBare(path)];
+    const hasDisk = await this.hasDisk(path);
+    const isBare = await this.isBare(path);
     // For both parts at once: a VM must not lose one and keep the other.
-    if (!path.startsWith(join(this.pool.path, STAGING)) && existsSync(path)) {
+    if (!path.startsWith(join(this.pool.path, STAGING)) && (await hasPlace(path))) {
       const found = [...(await mountsIn([path], this)), ...(await this.foreignObjects([path], { setsAside: true }))];
       refuseForeign(`remove "${relative(this.pool.path, path)}"`, found);
     }
@@ -268,18 +265,18 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   async limit(path: string, bytes: number | undefined, volume?: VolumeSpec): Promise<void> {
-    if (this.isBare(path)) return;
+    if (await this.isBare(path)) return;
     await this.limits.limit(path, bytes, volume);
   }
 
   async limitOf(path: string): Promise<number | undefined> {
-    return this.isBare(path) ? undefined : this.limits.limitOf(path);
+    return (await this.isBare(path)) ? undefined : this.limits.limitOf(path);
   }
 
   async exclusiveBytes(path: string): Promise<number | undefined> {
     const parts = [
-      ...(this.hasDisk(path) ? [await this.disks.usedBytes(this.placeOf(path))] : []),
-      ...(this.isBare(path) ? [] : [await this.limits.exclusiveBytes(path)]),
+      ...((await this.hasDisk(path)) ? [await this.disks.usedBytes(this.placeOf(path))] : []),
+      ...((await this.isBare(path)) ? [] : [await this.limits.exclusiveBytes(path)]),
     ];
     return parts.includes(undefined) ? undefined : parts.reduce<number>((sum, bytes = 0) => sum + bytes, 0);
   }
@@ -307,18 +304,19 @@ export class TreesWithDisks implements Trees, TreeLimits {
   async finishSteps(): Promise<boolean> {
     const folder = join(this.pool.path, STEPS);
     let hasChanged = false;
-    for (const name of existsSync(folder) ? readdirSync(folder) : []) {
+    for (const name of (await isPresent(folder)) ? await readdir(folder) : []) {
       await reporting(this.onProblem, `Failed to finish the interrupted step "${join(folder, name)}"`, async () => {
         // An incomplete record means that the step had not begun.
         if (!name.endsWith('.new'))
-          hasChanged = (await this.recover(JSON.parse(readFileSync(join(folder, name), 'utf8')) as Step)) || hasChanged;
-        rmSync(join(folder, name));
+          hasChanged = (await this.recover(JSON.parse(await readFile(join(folder, name), 'utf8')) as Step)) || hasChanged;
+        await rm(join(folder, name));
       });
     }
     // A disk that could not be moved back looks like a former one.
-    if (existsSync(folder) && readdirSync(folder).length > 0) return hasChanged;
+    if ((await isPresent(folder)) && (await readdir(folder)).length > 0) return hasChanged;
     const former = join(disksOf(this.pool).path, FORMER);
-    for (const name of readdirSync(former).filter((one) => !existsSync(join(this.pool.path, FORMER, one)))) {
+    for (const name of await readdir(former)) {
+      if (await isPresent(join(this.pool.path, FORMER, name))) continue;
       const place = join(former, name);
       await reporting(this.onProblem, `Failed to remove the former disk "${name}"`, async () => {
         refuseForeign(`remove "${name}"`, (await this.disks.foreignObjects?.([place], { setsAside: true })) ?? []);
@@ -334,7 +332,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
   }
 
   /** How a move is taken back if only the disk has moved. Undefined: the pool has its own way. */
-  protected stepOf(from: string, to: string): Step | undefined {
+  protected async stepOf(from: string, to: string): Promise<Step | undefined> {
     return { from, to };
   }
 
@@ -350,7 +348,7 @@ export class TreesWithDisks implements Trees, TreeLimits {
       if (!paths.some((path) => volumes.includes(volumeOf(relative(this.pool.path, path))))) continue;
       await this.rejoining.run(recordFile, async () => {
         if (this.halfDone.has(recordFile)) await this.recover(step);
-        rmSync(recordFile, { force: true });
+        await rm(recordFile, { force: true });
         this.halfDone.delete(recordFile);
       });
     }
@@ -360,13 +358,13 @@ export class TreesWithDisks implements Trees, TreeLimits {
   private async recover({ from, to }: Step): Promise<boolean> {
     const path = join(this.pool.path, to);
     const place = this.placeOf(path);
-    if (!this.hasDisk(path)) return false;
+    if (!(await this.hasDisk(path))) return false;
     const back = from === undefined ? undefined : this.placeOf(join(this.pool.path, from));
     if (back !== undefined && /^[^/]+-snapshots\/[^/]+$/.test(to)) {
       await this.recoverSnapshots(path, back);
       return true;
     }
-    const isHalfDone = !existsSync(path) && (back === undefined || !existsSync(back));
+    const isHalfDone = !(await hasPlace(path)) && (back === undefined || !(await isPresent(back)));
     if (!isHalfDone || !(await this.mayRecover(place))) return false;
     await (back === undefined ? this.discardDisk(place) : this.disks.move(place, back));
     return true;
@@ -375,47 +373,43 @@ export class TreesWithDisks implements Trees, TreeLimits {
   /** LVM renames the snapshots of a volume one by one, so any number of disks may be ahead of their files. */
   private async recoverSnapshots(path: string, back: string): Promise<void> {
     const place = this.placeOf(path);
-    if (!existsSync(path) && !existsSync(back)) return this.disks.move(place, back);
-    for (const name of readdirSync(place))
-      if (!existsSync(join(path, name)) && !existsSync(join(back, name))) await this.disks.move(join(place, name), join(back, name));
-    if (readdirSync(place).length === 0) rmdirSync(place);
+    if (!(await hasPlace(path)) && !(await isPresent(back))) return this.disks.move(place, back);
+    for (const name of await readdir(place))
+      if (!(await isPresent(join(path, name))) && !(await isPresent(join(back, name))))
+        await this.disks.move(join(place, name), join(back, name));
+    if ((await readdir(place)).length === 0) await rmdir(place);
   }
 
   /** Flushes the writes of a running VM to its disk. */
   async flush(path: string): Promise<void> {
     const link = join(this.placeOf(path), DEVICE_LINK);
-    if (inSnapshots(this.pool, path) || !existsSync(link)) return;
-    const handle = await open(link, 'r');
-    try {
-      await handle.datasync();
-    } finally {
-      await handle.close();
-    }
+    if (inSnapshots(this.pool, path) || !(await isPresent(link))) return;
+    await syncPath(link);
   }
 
   placeOf(path: string): string {
     return join(disksOf(this.pool).path, relative(this.pool.path, path));
   }
 
-  private hasDisk(path: string): boolean {
-    return existsSync(this.placeOf(path));
+  private hasDisk(path: string): Promise<boolean> {
+    return isPresent(this.placeOf(path));
   }
 
   /** Whether a tree, or the trees in a directory of snapshots, are disks and nothing else. */
-  private isBare(path: string): boolean {
+  private async isBare(path: string): Promise<boolean> {
     const [folder = '', name = ''] = relative(this.pool.path, path).split('/');
     const isCustom = folder === 'custom' || folder === 'custom-snapshots' || (folder === FORMER && name.startsWith('custom.'));
-    return this.bare.has(path) || (isCustom && this.hasDisk(path));
+    return this.bare.has(path) || (isCustom && (await this.hasDisk(path)));
   }
 
-  private makeBare(path: string): void {
-    mkdirSync(path, { mode: 0o700 });
+  private async makeBare(path: string): Promise<void> {
+    await mkdir(path, { mode: 0o700 });
     this.bare.add(path);
   }
 
   private async discardDisk(place: string): Promise<void> {
     await this.disks.discard(place);
-    removeEmptyFolder(place);
+    await removeEmptyFolder(place);
   }
 
   private async journaled<T>(paths: Step | undefined, work: () => Promise<T>): Promise<T> {
@@ -424,12 +418,14 @@ export class TreesWithDisks implements Trees, TreeLimits {
     const recordFile = join(this.pool.path, STEPS, randomBytes(8).toString('hex'));
     const inPool = (path: string): string => relative(this.pool.path, path);
     const step: Step = { to: inPool(to), ...(from === undefined ? {} : { from: inPool(from) }) };
-    mkdirSync(dirname(recordFile), { recursive: true, mode: 0o700 });
-    writeFileSync(`${recordFile}.new`, JSON.stringify(step), { flush: true });
-    renameSync(`${recordFile}.new`, recordFile);
+    await runStep(
+      change.mkdir(dirname(recordFile), { recursive: true, mode: 0o700 }),
+      change.writeFile(`${recordFile}.new`, JSON.stringify(step), { flush: true }),
+      change.rename(`${recordFile}.new`, recordFile),
+    );
     try {
       const result = await work();
-      rmSync(recordFile);
+      await completeStep(change.unlink(recordFile));
       return result;
     } catch (error) {
       this.halfDone.set(recordFile, step);
@@ -449,7 +445,7 @@ export function emptyPlaces(pool: PoolSpec, places: readonly string[]): Map<stri
 
 /** Of a pool without volumes. */
 export async function removeDiskPlaces(pool: PoolSpec): Promise<void> {
-  for (const path of [disksOf(pool).path, join(pool.path, STEPS)]) if (existsSync(path)) await removeTree(path);
+  for (const path of [disksOf(pool).path, join(pool.path, STEPS)]) if (await hasPlace(path)) await removeTree(path);
 }
 
 type ClonePart = (trees: FileTrees, from: string, to: string) => Promise<void>;
@@ -469,14 +465,14 @@ const besideDisk = (volume: VolumeSpec): VolumeSpec => ({
 });
 
 /** The directory of a volume's snapshots goes with the last of them. */
-function removeEmptyFolder(place: string): void {
+async function removeEmptyFolder(place: string): Promise<void> {
   const folder = dirname(place);
-  if (basename(dirname(folder)).endsWith('-snapshots') && readdirSync(folder).length === 0) rmdirSync(folder);
+  if (basename(dirname(folder)).endsWith('-snapshots')) await removeIfEmpty(folder);
 }
 
 /** The same for a volume and its snapshots. @param path Relative to the pool. */
 const volumeOf = (path: string): string => path.replace(/^([^/]+)-snapshots(\/[^/]+).*/, '$1$2');
 
 async function removeBare(path: string): Promise<void> {
-  if (existsSync(path)) await removeTree(path);
+  if (await hasPlace(path)) await removeTree(path);
 }

@@ -12,8 +12,8 @@ import type { Copier } from '../trees/tree-copy.js';
 import { type Rules, settingOf, tooSmall } from '../config/volume-config.js';
 import { safe } from '@incus/api/values/key-rules.js';
 import { GUARDED_VOLUME_RULES } from '@incus/api/values/volume-guards.js';
-import { chmodSync, existsSync, rmdirSync } from '../../host/lanes/blocking.js';
 import { statfs } from '../../host/lanes/files.js';
+import { change, runStep, tolerating } from '../../host/lanes/steps.js';
 
 /** File systems on block devices: logical volumes, ZFS volumes and RBD images. */
 
@@ -56,7 +56,7 @@ export const deviceBytesOf = (pool: PoolSpec, volume?: VolumeSpec): number =>
 export const formatOfDevice = async (pool: PoolSpec, device: string): Promise<VolumeSpec['config']> => ({
   'block.filesystem': await typeOf(device),
   // A snapshot may hold more than its volume does now.
-  size: String(Math.max(bytesOf(device), deviceBytesOf(pool))),
+  size: String(Math.max(await bytesOf(device), deviceBytesOf(pool))),
 });
 
 /** @param isEmpty The device reads as zeros. @param options Come last, so that they override ours. */
@@ -69,10 +69,8 @@ export async function format(device: string, type: FileSystem, isEmpty: boolean,
 }
 
 /** Makes the root of a new file system an empty directory of mode 0700. */
-export function clearRoot(path: string): void {
-  const lostFound = join(path, 'lost+found');
-  if (existsSync(lostFound)) rmdirSync(lostFound);
-  chmodSync(path, 0o700);
+export async function clearRoot(path: string): Promise<void> {
+  await runStep(tolerating('ENOENT', change.rmdir(join(path, 'lost+found'))), change.chmod(path, 0o700));
 }
 
 /** Fills a new file system of `bytes`. @throws Fault `invalid` when the image does not fit */
@@ -134,7 +132,7 @@ export async function renumber(device: string): Promise<void> {
 
 /** Resizes a device and its file system, which may be unmounted afterwards. @throws Fault `invalid` when it cannot shrink that far */
 export async function resizeFileSystem(device: string, path: string, bytes: number, resizeDevice: () => Promise<unknown>): Promise<void> {
-  const before = bytesOf(device);
+  const before = await bytesOf(device);
   if (bytes < before) await shrinkFileSystem(device, path, bytes);
   if (bytes !== before) await resizeDevice();
   // An earlier attempt may have ended between the device and the file system. A staged tree has had none.

@@ -3,8 +3,8 @@ import { parseByteSize } from '@incus/api/values/units.js';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import type { PoolSpec } from '../contract/specs.js';
-import { constants, mkdir, open, rm } from '../../host/lanes/files.js';
-import { existsSync, statfsSync, statSync } from '../../host/lanes/blocking.js';
+import { constants, isPresent, mkdir, open, rm, stat, statfs } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 /** The file that a pool lives in when no disk is given: INCUS_DIR/disks/NAME.img. */
 
@@ -15,16 +15,17 @@ export const daemonFolder = (pool: PoolSpec): string => dirname(dirname(pool.pat
 export const loopFile = (pool: PoolSpec): string => join(daemonFolder(pool), 'disks', `${pool.name}.img`);
 export const sourceOf = (pool: PoolSpec): string => pool.config['source'] ?? '';
 export const isOnLoopFile = (pool: PoolSpec): boolean => sourceOf(pool) === '' || sourceOf(pool) === loopFile(pool);
-export const hasLoopFile = (pool: PoolSpec): boolean => isOnLoopFile(pool) && existsSync(loopFile(pool));
+export const hasLoopFile = async (pool: PoolSpec): Promise<boolean> => isOnLoopFile(pool) && (await isPresent(loopFile(pool)));
 
 /** Follows links, such as those in /dev/disk/by-id. */
-export const isBlockDevice = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isBlockDevice() === true;
+export const isBlockDevice = async (path: string): Promise<boolean> => (await ifPresent(stat(path)))?.isBlockDevice() === true;
 
 /** Size of the file of a new pool: as asked for, or stock Incus' fifth of the free space, 5 to 30 GiB. */
-export const newLoopSize = (pool: PoolSpec): string => pool.config['size'] || `${defaultSizeGib(daemonFolder(pool))}GiB`;
+export const newLoopSize = async (pool: PoolSpec): Promise<string> =>
+  pool.config['size'] || `${await defaultSizeGib(daemonFolder(pool))}GiB`;
 
-function defaultSizeGib(folder: string): number {
-  const space = statfsSync(folder);
+async function defaultSizeGib(folder: string): Promise<number> {
+  const space = await statfs(folder);
   const free = Math.floor((space.bavail * space.bsize) / GIB);
   if (free > 30) return 30;
   if (free > 5) return Math.floor(free / 5);
@@ -58,7 +59,7 @@ const WIPED_BYTES = 4 * 1024 * 1024;
  * @throws Fault `conflict` when the file holds anything
  */
 export async function requireBlankLoopFile(pool: PoolSpec, reason = ''): Promise<void> {
-  if (!hasLoopFile(pool)) return;
+  if (!(await hasLoopFile(pool))) return;
   const handle = await open(loopFile(pool), 'r');
   try {
     const { buffer } = await handle.read(Buffer.alloc(WIPED_BYTES), 0, WIPED_BYTES, 0);

@@ -5,8 +5,9 @@ import type { PoolSpec } from '../contract/specs.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';
 import { CONTENT_FOLDERS, FOLDERS, FORMER, STAGING, stagingPath } from '../layout/volume-layout.js';
-import { existsSync, mkdirSync } from '../../host/lanes/blocking.js';
-import { readdir, rename, rmdir } from '../../host/lanes/files.js';
+import { isPresent, readdir, rmdir } from '../../host/lanes/files.js';
+import { change, completeStep, type FileChange, runStep } from '../../host/lanes/steps.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 
 /**
  * Pools whose trees are file systems of their own: each has a directory in the pool, on which it is mounted. What there is, the file
@@ -16,21 +17,41 @@ import { readdir, rename, rmdir } from '../../host/lanes/files.js';
 /** A file system that belongs to a path. */
 export interface Mountable {
   /** Whether it is what is mounted there. */
-  isMountedAs(entry: MountEntry): boolean;
+  isMountedAs(entry: MountEntry): Promise<boolean>;
   mount(): Promise<void>;
 }
 
 /** Creates the directories for a pool's disks. Their devices are linked on demand. */
 export async function arrangeDiskPlaces(places: PoolSpec, paths: Iterable<string>): Promise<void> {
   await removeTree(places.path);
-  for (const folder of [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, FORMER, STAGING]) makePlace(join(places.path, folder));
-  for (const path of paths) makePlace(path);
+  for (const folder of [...Object.keys(CONTENT_FOLDERS), FOLDERS.image, FORMER, STAGING]) await makePlace(join(places.path, folder));
+  for (const path of paths) await makePlace(path);
 }
 
-/** Creates the mount point of a tree, which is inaccessible while nothing is mounted. */
-export function makePlace(path: string): void {
-  mkdirSync(path, { recursive: true, mode: 0o700 });
+const newPlace = (path: string): FileChange => change.mkdir(path, { recursive: true, mode: 0o700 });
+
+/**
+ * Creates the mount point of a tree, which is inaccessible while nothing is mounted. The lane does not refuse it: a tree that a program
+ * has just made would be lost without its directory.
+ */
+export const makePlace = (path: string): Promise<void> => completeStep(newPlace(path));
+
+/** After a program has renamed a tree. It has a directory at every moment. */
+export const movePlace = (from: string, to: string): Promise<void> => completeStep(newPlace(to), change.rmdir(from));
+
+/** Also answers for a mounted tree that has stalled, which can then be released or deleted. */
+export async function hasPlace(path: string): Promise<boolean> {
+  try {
+    return await isPresent(path);
+  } catch (error) {
+    if (isLaneFault(error) && (await isMountPoint(path))) return true;
+    throw error;
+  }
 }
+
+/** Whether a tree is at one of two paths. The third look finds one that has moved back between the other two. */
+export const isAtEither = async (path: string, other: string): Promise<boolean> =>
+  (await hasPlace(path)) || (await hasPlace(other)) || hasPlace(path);
 
 export const isMountPoint = async (path: string): Promise<boolean> => (await mountedType(path)) !== undefined;
 
@@ -50,12 +71,12 @@ export async function unmountPlace(path: string): Promise<void> {
  * is replaced.
  */
 export async function dropMountCopies(pool: Pick<PoolSpec, 'path'>, path: string): Promise<void> {
-  if (!existsSync(path)) return;
+  if (!(await isPresent(path))) return;
   const fresh = stagingPath(pool.path, 'place');
   try {
-    makePlace(fresh);
-    await rename(fresh, path);
-  } catch {
+    await runStep(newPlace(fresh), change.rename(fresh, path));
+  } catch (error) {
+    if (isLaneFault(error)) throw error;
     // The directory holds files, or the disk is full. If a copy remains, the next step reports the device as busy.
     await ifPresent(rmdir(fresh));
   }
@@ -63,7 +84,7 @@ export async function dropMountCopies(pool: Pick<PoolSpec, 'path'>, path: string
 
 /** Removes the directory of a tree that is gone, or was never there. */
 export async function removePlace(path: string): Promise<void> {
-  if (!existsSync(path)) return;
+  if (!(await isPresent(path))) return;
   await unmountPlace(path);
   await rmdir(path);
 }
@@ -87,14 +108,14 @@ export async function arrangePlaces(
   for (const path of await placesIn(pool)) {
     const tree = trees.get(path);
     const mounted = mounts.get(path);
-    const isRight = trees.has(path) && (mounted === undefined || tree?.isMountedAs(mounted) === true);
+    const isRight = trees.has(path) && (mounted === undefined || (await tree?.isMountedAs(mounted)) === true);
     if (isRight) continue;
     mounts.delete(path);
     if (trees.has(path) || path.startsWith(join(pool.path, STAGING)) || mounted?.source === COVER) await unmountPlace(path);
     if (!trees.has(path)) await reporting(onProblem, `"${path}" belongs to no volume and was left in place`, () => rmdir(path));
   }
   for (const [path, tree] of trees) {
-    makePlace(path);
+    await makePlace(path);
     if (tree !== undefined && !mounts.has(path)) await tree.mount().catch((error: unknown) => onDamage(path, error));
   }
   for (const folder of snapshotFolders) await removeEmptyIn(join(pool.path, folder));

@@ -11,8 +11,8 @@ import { createLoopFile, daemonFolder, hasLoopFile, isOnLoopFile, loopFile, newL
 import { createSubvolume, hasNested, isSubvolume, removeSubvolume } from './subvolumes.js';
 import { argumentsOf } from '../block/file-systems.js';
 import { isDaemonDirectory } from '../layout/pool-source.js';
-import { existsSync, statSync } from '../../host/lanes/blocking.js';
-import { rm, rmdir, stat, statfs, truncate } from '../../host/lanes/files.js';
+import { isPresent, rm, rmdir, stat, statfs, truncate } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -24,11 +24,11 @@ const source = sourceOf;
 const mountOptions = (pool: PoolSpec): string => pool.config['btrfs.mount_options'] || DEFAULT_MOUNT_OPTIONS;
 
 /** What a new pool gets when the user left it out, and what it was asked for. @throws Fault when there is no space */
-export function fillConfig(pool: PoolSpec): Config {
+export async function fillConfig(pool: PoolSpec): Promise<Config> {
   const initial = { 'volatile.initial_source': source(pool) };
   // Only files of our own making have a size that we can change.
   if (!isOnLoopFile(pool)) return { ...initial, size: '' };
-  return { ...initial, source: loopFile(pool), size: newLoopSize(pool) };
+  return { ...initial, source: loopFile(pool), size: await newLoopSize(pool) };
 }
 
 /**
@@ -41,7 +41,7 @@ export async function createBacking(pool: PoolSpec, undo: Undo): Promise<Config>
     await makeFileSystem(await createLoopFile(pool, undo), pool, 'Failed to format sparse file');
     return pool.config;
   }
-  if (isBlockDevice(source(pool))) return createOnDevice(pool);
+  if (await isBlockDevice(source(pool))) return createOnDevice(pool);
   await createSubvolumeOf(pool, undo);
   return pool.config;
 }
@@ -90,12 +90,12 @@ async function createSubvolumeOf(pool: PoolSpec, undo: Undo): Promise<void> {
   const path = source(pool);
   if (!isAbsolute(path)) throw invalid('Invalid "source" property');
   if (await isDaemonDirectory(pool, path)) throw invalid(`Only allowed source path under "${daemonFolder(pool)}" is "${pool.path}"`);
-  if (isSubvolume(path) && (await isBtrfs(path))) {
+  if ((await isSubvolume(path)) && (await isBtrfs(path))) {
     if (await hasNested(path)) throw invalid('Requested btrfs subvolume exists but is not empty');
     return;
   }
   const clean = normalize(path).replace(/(.)\/+$/, '$1');
-  if (existsSync(path) && clean !== pool.path) await requireBtrfs(path);
+  if ((await isPresent(path)) && clean !== pool.path) await requireBtrfs(path);
   if (clean === pool.path) {
     await requireBtrfs(dirname(pool.path));
     // The pool's own empty directory gives way to a subvolume.
@@ -126,9 +126,9 @@ async function requireBtrfs(path: string): Promise<void> {
   throw invalid(`Provided path does not reside on a btrfs filesystem (detected ${await fileSystemName(path)})`);
 }
 
-function isBlockDevice(path: string): boolean {
+async function isBlockDevice(path: string): Promise<boolean> {
   if (!isAbsolute(path)) return false;
-  return statSync(path, { throwIfNoEntry: false })?.isBlockDevice() ?? false;
+  return (await ifPresent(stat(path)))?.isBlockDevice() ?? false;
 }
 
 export async function isMounted(pool: PoolSpec): Promise<boolean> {
@@ -137,7 +137,7 @@ export async function isMounted(pool: PoolSpec): Promise<boolean> {
 
 /** Whether what the pool is on was ever formatted, whether or not it can be mounted. */
 export async function holdsFileSystem(pool: PoolSpec): Promise<boolean> {
-  if (isOnLoopFile(pool) && !hasLoopFile(pool)) return false;
+  if (isOnLoopFile(pool) && !(await hasLoopFile(pool))) return false;
   // blkid exits with a non-zero status when it finds nothing.
   const path = isOnLoopFile(pool) ? loopFile(pool) : await sourcePath(pool).catch(ifNoDisk);
   return path !== undefined && (await run(['blkid', '--probe', path])).exitCode === 0;
@@ -192,13 +192,13 @@ export async function unmountBacking(pool: PoolSpec): Promise<void> {
 
 /** What is left of an unmounted pool: its directory, and the file it was in. */
 export async function removeBacking(pool: PoolSpec): Promise<void> {
-  if (isSubvolume(pool.path) && (await isBtrfs(pool.path))) await removeSubvolume(pool.path, dirname(pool.path));
+  if ((await isSubvolume(pool.path)) && (await isBtrfs(pool.path))) await removeSubvolume(pool.path, dirname(pool.path));
   else await ifPresent(rmdir(pool.path));
   if (isOnLoopFile(pool)) await rm(loopFile(pool), { force: true });
 }
 
 function ifNoDisk(error: unknown): undefined {
-  if (error instanceof Fault && error.kind === 'unavailable') return undefined;
+  if (error instanceof Fault && error.kind === 'unavailable' && !isLaneFault(error)) return undefined;
   throw error;
 }
 

@@ -43,7 +43,7 @@ export async function sendStreams(pool: PoolSpec, volume: VolumeRef, request: Se
         const path = join(folder, name);
         await mkdir(dirname(path), { recursive: true, mode: 0o700 });
         const before = parent === undefined ? undefined : join(parent, subvolume.path);
-        const difference = before !== undefined && isSubvolume(before) ? ['-p', before] : [];
+        const difference = before !== undefined && (await isSubvolume(before)) ? ['-p', before] : [];
         await runOk(['btrfs', 'send', '--quiet', ...difference, '-f', path, join(copy, subvolume.path)], {
           signal,
         });
@@ -126,7 +126,7 @@ export async function receiveInto(
     const admit = (root: string): Promise<void> => receiver.check.admit(pool, volume, root, 'outside');
     const trees = await receiveAll(volume, { snapshots, header, received, built, admit }, fetch);
     const main = trees.get('') ?? '';
-    closeVolume(main, volume);
+    await closeVolume(main, volume);
     await receiver.prepare(main);
     await Undo.run(async (undo) => {
       await rename(main, volumePath(pool, volume));
@@ -196,7 +196,7 @@ async function receiveAll(
     for (const subvolume of header.filter((one) => one.snapshot === snapshot)) {
       const one = await fetch(subvolume, received, `.${count++}`);
       const place = subvolume.path === '/' ? root : await clearPlace(root, subvolume.path.slice(1));
-      if (place === undefined || (subvolume.path !== '/' && isSubvolume(place)))
+      if (place === undefined || (subvolume.path !== '/' && (await isSubvolume(place))))
         throw invalid(`There is no place for ${JSON.stringify(subvolume.path)}`);
       await snapshotSubvolume(one, place);
       if (subvolume.readonly && subvolume.path !== '/') sealed.push(place);
@@ -229,6 +229,6 @@ export async function takeReceived(received: string, before: ReadonlySet<string>
   if (added === undefined || others.length > 0) throw invalid('Failed to determine received subvolume');
   const path = join(received, name);
   await rename(join(received, added), path);
-  if (!isSubvolume(path)) throw invalid('Failed to determine received subvolume');
+  if (!(await isSubvolume(path))) throw invalid('Failed to determine received subvolume');
   return path;
 }

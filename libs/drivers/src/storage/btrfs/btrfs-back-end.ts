@@ -9,8 +9,8 @@ import { type OnProblem, reporting } from '../programs/programs.js';
 import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { isDirectory, makeFolder, makeFolders, STAGING, TRASH } from '../layout/volume-layout.js';
-import { chmodSync } from '../../host/lanes/blocking.js';
-import { readdir, rmdir, statfs } from '../../host/lanes/files.js';
+import { chmod, readdir, rmdir, statfs } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 import {
   createBacking,
   fillConfig,
@@ -34,7 +34,7 @@ export class BtrfsBackEnd implements TreeBackEnd {
     private readonly copier: Copier,
   ) {}
 
-  fill(pool: PoolSpec): Readonly<Record<string, string>> {
+  fill(pool: PoolSpec): Promise<Readonly<Record<string, string>>> {
     return fillConfig(pool);
   }
 
@@ -51,8 +51,8 @@ export class BtrfsBackEnd implements TreeBackEnd {
 
   async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
     await mountBacking(pool);
-    chmodSync(pool.path, 0o711);
-    makeFolders(pool);
+    await chmod(pool.path, 0o711);
+    await makeFolders(pool);
     const limits = await Quotas.of(pool.path);
     // These trees were being created or removed when the daemon died.
     for (const folder of [STAGING, TRASH]) await clear(pool, folder, onProblem);
@@ -65,13 +65,13 @@ export class BtrfsBackEnd implements TreeBackEnd {
   }
 
   async isMade(pool: PoolSpec): Promise<boolean> {
-    if (!(await isDirectory(pool.path)) && !hasLoopFile(pool)) return false;
-    makeFolder(pool.path, 0o711);
+    if (!(await isDirectory(pool.path)) && !(await hasLoopFile(pool))) return false;
+    await makeFolder(pool.path, 0o711);
     try {
       await mountBacking(pool);
     } catch (error) {
       // Not formatted yet, there is nothing in it; otherwise it may be a pool from before, and is left alone.
-      if (await holdsFileSystem(pool)) throw error;
+      if (isLaneFault(error) || (await holdsFileSystem(pool))) throw error;
       await requireBlankLoopFile(pool);
     }
     return isMounted(pool);
@@ -88,7 +88,7 @@ export class BtrfsBackEnd implements TreeBackEnd {
 
   /** In old pools of stock Incus these directories are subvolumes. */
   async removeFolder(path: string): Promise<void> {
-    if (isSubvolume(path)) await removeSubvolume(path, dirname(path));
+    if (await isSubvolume(path)) await removeSubvolume(path, dirname(path));
     else if (await isDirectory(path)) await rmdir(path);
   }
 

@@ -41,7 +41,7 @@ export class BtrfsReplicas implements NativeReplicas {
       const received = await takeReceived(staging, new Set(), 'received');
       if ((await streamId(received)) === undefined) throw invalid('The stream of a subvolume breaks off');
       // A read-only subvolume cannot move to a different directory. Its read-only snapshot keeps the ID.
-      await snapshotSubvolume(received, freeVolumePath(pool, tree), { readonly: true });
+      await snapshotSubvolume(received, await freeVolumePath(pool, tree), { readonly: true });
     } finally {
       await removeSubvolume(staging, join(pool.path, TRASH));
     }
@@ -49,7 +49,7 @@ export class BtrfsReplicas implements NativeReplicas {
 }
 
 async function streamId(path: string): Promise<string | undefined> {
-  if (!isSubvolume(path)) return undefined;
+  if (!(await isSubvolume(path))) return undefined;
   const shown = await runOk(['btrfs', 'subvolume', 'show', path]);
   const field = (name: string): string | undefined => new RegExp(`\\n\\t${name}:\\s+(\\S+)`).exec(shown)?.[1];
   if (field('Flags') !== 'readonly') return undefined;

@@ -20,7 +20,7 @@ export class BtrfsStreams implements NativeStreams {
     },
     receive: async (pool, volume, request) => {
       const receiver = await this.receiver(pool, volume);
-      freeVolumePath(pool, volume);
+      await freeVolumePath(pool, volume);
       await receiveStreams(pool, volume, request, receiver);
     },
   };

@@ -1,6 +1,6 @@
 import { join, relative } from 'node:path';
 import type { CopySource, PoolSpec, VolumeSpec } from '../contract/specs.js';
-import { fileDisk } from '../../disk/disk-file.js';
+import { fileDisk, type VolumeDisk } from '../../disk/disk-file.js';
 import { type Copier, copyVolume } from '../trees/tree-copy.js';
 import { foreignEntry, refuseForeign, requireNoMounts } from '../trees/foreign-objects.js';
 import type { ForeignObject, Trees } from '../trees/trees.js';
@@ -18,8 +18,7 @@ import {
 } from './subvolumes.js';
 import { transferSubvolume } from './transfer.js';
 import { renameDurably, syncFileSystem } from '../trees/durable.js';
-import { chmodSync } from '../../host/lanes/blocking.js';
-import { rename } from '../../host/lanes/files.js';
+import { chmod, rename } from '../../host/lanes/files.js';
 
 /** Trees of one pool as subvolumes. */
 export class BtrfsTrees implements Trees {
@@ -30,10 +29,12 @@ export class BtrfsTrees implements Trees {
 
   async make(path: string): Promise<void> {
     await createSubvolume(path);
-    chmodSync(path, 0o700);
+    await chmod(path, 0o700);
   }
 
-  readonly disk = fileDisk;
+  async disk(path: string): Promise<VolumeDisk> {
+    return fileDisk(path);
+  }
 
   makeApart(path: string): Promise<void> {
     return this.make(path);
@@ -43,7 +44,7 @@ export class BtrfsTrees implements Trees {
     const from = sourcePath(source);
     signal.throwIfAborted();
     if (this.holds(source)) return copySubvolume(from, path);
-    if (source.pool.driver === this.pool.driver && isSubvolume(from)) {
+    if (source.pool.driver === this.pool.driver && (await isSubvolume(from))) {
       const places = { source: placeIn(source.pool), target: placeIn(this.pool) };
       return transferSubvolume(from, path, places, signal);
     }
@@ -83,7 +84,7 @@ export class BtrfsTrees implements Trees {
   }
 
   async rewrite(path: string, work: (path: string) => Promise<void>): Promise<void> {
-    const isSealed = isSubvolume(path) && (await isReadOnly(path));
+    const isSealed = (await isSubvolume(path)) && (await isReadOnly(path));
     if (isSealed) await setReadOnly(path, false);
     await work(path);
     if (isSealed) await this.seal(path);
@@ -95,8 +96,8 @@ export class BtrfsTrees implements Trees {
     return found;
   }
 
-  asForeign(path: string): Promise<ForeignObject[]> {
-    return Promise.resolve([isSubvolume(path) ? foreignSubvolume(path) : foreignEntry(path)]);
+  async asForeign(path: string): Promise<ForeignObject[]> {
+    return [(await isSubvolume(path)) ? foreignSubvolume(path) : foreignEntry(path)];
   }
 
   async discard(path: string): Promise<void> {

@@ -3,7 +3,8 @@ import { commandLine } from '../trees/foreign-objects.js';
 import type { ForeignObject } from '../trees/trees.js';
 import { FOLDERS, FORMER } from '../layout/volume-layout.js';
 import { DISK_FILE } from '../../disk/disk-file.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { lstat } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { isSubvolume, nestedSubvolumes } from './subvolumes.js';
 
 export const foreignSubvolume = (path: string): ForeignObject => ({
@@ -19,9 +20,9 @@ export async function foreignSubvolumes(tree: string): Promise<ForeignObject[]> 
   const directory = basename(dirname(tree));
   const kind = directory === FORMER ? basename(tree).split('.')[0] : directory;
   // Snapshots and images are read-only, and no other program knows the name of a staged tree.
-  if (![FOLDERS.container, FOLDERS['virtual-machine'], FOLDERS.custom, FOLDERS.bucket].includes(kind ?? '') || !isSubvolume(tree))
+  if (![FOLDERS.container, FOLDERS['virtual-machine'], FOLDERS.custom, FOLDERS.bucket].includes(kind ?? '') || !(await isSubvolume(tree)))
     return [];
-  const isShared = kind === FOLDERS.custom && !existsSync(join(tree, DISK_FILE));
+  const isShared = kind === FOLDERS.custom && (await ifPresent(lstat(join(tree, DISK_FILE))))?.isFile() !== true;
   const isOfGuest = (path: string): boolean => isShared || (kind === FOLDERS.container && path.split('/')[0] === 'rootfs');
   return (await nestedSubvolumes(tree))
     .filter(({ path, isSnapshotOfOuter }) => isSnapshotOfOuter === true || !isOfGuest(path))

@@ -42,7 +42,7 @@ export async function sendStreamsOver(pool: PoolSpec, from: VolumeRef | Snapshot
     for (const { copy, subvolumes: own } of frozen) {
       for (const { path } of own) {
         const before = parent === undefined ? undefined : join(parent, path);
-        const difference = before !== undefined && isSubvolume(before) ? ['-p', before] : [];
+        const difference = before !== undefined && (await isSubvolume(before)) ? ['-p', before] : [];
         await sendStream(['btrfs', 'send', '--quiet', ...difference, join(copy, path)], () => channel.output(), order);
       }
       parent = copy;
@@ -59,7 +59,7 @@ export async function sendStreamsOver(pool: PoolSpec, from: VolumeRef | Snapshot
 export async function receiveStreamsOver(pool: PoolSpec, volume: VolumeSpec, order: ReceiveOrder, receiver: Receiver): Promise<void> {
   const { channel, type, snapshots } = order;
   if (order.refresh || order.twice) throw new Fault('internal', 'Send streams make volumes, and do not change them');
-  freeVolumePath(pool, volume);
+  await freeVolumePath(pool, volume);
   const header = type.features.includes('migration_header')
     ? parseHeader(JSON.stringify(await receiveDocument(channel)))
     : [...snapshots, ''].map((snapshot) => ({ path: '/', snapshot, readonly: snapshot !== '', uuid: '' }));

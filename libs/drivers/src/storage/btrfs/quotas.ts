@@ -5,8 +5,8 @@ import { rootId } from './subvolumes.js';
 import type { VolumeSpec } from '../contract/specs.js';
 import { DISK_FILE } from '../../disk/disk-file.js';
 import { isDisk } from '../layout/volume-content.js';
-import { existsSync, lstatSync } from '../../host/lanes/blocking.js';
-import { readFile } from '../../host/lanes/files.js';
+import { isPresent, lstat, readFile } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 const SYSFS = '/sys/fs/btrfs';
 /** Bit of `limit_flags`: the limit on referenced bytes counts (BTRFS_QGROUP_LIMIT_MAX_RFER). */
@@ -30,19 +30,19 @@ export class Quotas implements TreeLimits {
   }
 
   /** The operator may enable or disable quotas at any time, so this is not cached. */
-  get areOn(): boolean {
-    return existsSync(join(SYSFS, this.uuid, 'qgroups'));
+  areOn(): Promise<boolean> {
+    return isPresent(join(SYSFS, this.uuid, 'qgroups'));
   }
 
   /** @param bytes Undefined: no limit. */
   async limit(path: string, bytes: number | undefined): Promise<void> {
-    if (!this.areOn) {
+    if (!(await this.areOn())) {
       if (bytes === undefined) return;
       await this.enable();
     }
     const id = await rootId(path);
     const group = `0/${id}`;
-    if (!existsSync(this.groupPath(id))) await runOk(['btrfs', 'qgroup', 'create', group, this.poolPath]);
+    if (!(await isPresent(this.groupPath(id)))) await runOk(['btrfs', 'qgroup', 'create', group, this.poolPath]);
     await runOk(['btrfs', 'qgroup', 'limit', bytes === undefined ? 'none' : String(bytes), group, this.poolPath]);
     // Formerly stock Incus limited exclusive bytes.
     await runOk(['btrfs', 'qgroup', 'limit', '-e', 'none', group, this.poolPath]);
@@ -54,30 +54,30 @@ export class Quotas implements TreeLimits {
     if (wanted === (before?.config['btrfs.compression'] ?? '')) return;
     // The content of a container is below `rootfs`, and a disk is one file. Links in their place count for nothing.
     const inner = join(path, isDisk(volume) ? DISK_FILE : 'rootfs');
-    const found = volume.type === 'custom' && !isDisk(volume) ? undefined : lstatSync(inner, { throwIfNoEntry: false });
+    const found = volume.type === 'custom' && !isDisk(volume) ? undefined : await ifPresent(lstat(inner));
     const paths = found?.isFile() === true || found?.isDirectory() === true ? [path, inner] : [path];
     for (const one of paths) await runOk(['btrfs', 'property', 'set', '-t', 'inode', one, 'compression', wanted]);
   }
 
   /** Bytes a volume may hold; undefined without a limit. */
   async limitOf(path: string): Promise<number | undefined> {
-    if (!this.areOn) return undefined;
+    if (!(await this.areOn())) return undefined;
     const folder = this.groupPath(await rootId(path));
-    if (!existsSync(folder)) return undefined;
+    if (!(await isPresent(folder))) return undefined;
     const flags = Number(await readFile(join(folder, 'limit_flags'), 'utf8'));
     return (flags & LIMITS_REFERENCED) === 0 ? undefined : Number(await readFile(join(folder, 'max_referenced'), 'utf8'));
   }
 
   /** Bytes that would be free if the volume were removed; undefined when nobody counts. */
   async exclusiveBytes(path: string): Promise<number | undefined> {
-    if (!this.areOn) return undefined;
+    if (!(await this.areOn())) return undefined;
     const folder = this.groupPath(await rootId(path));
-    return existsSync(folder) ? Number(await readFile(join(folder, 'exclusive'), 'utf8')) : undefined;
+    return (await isPresent(folder)) ? Number(await readFile(join(folder, 'exclusive'), 'utf8')) : undefined;
   }
 
   /** On older kernels quota groups outlive their subvolumes; tools that cannot clear them are no reason to fail. */
   async clearStale(): Promise<void> {
-    if (this.areOn) await run(['btrfs', 'qgroup', 'clear-stale', this.poolPath]);
+    if (await this.areOn()) await run(['btrfs', 'qgroup', 'clear-stale', this.poolPath]);
   }
 
   /** The kernel does not count new data until its first scan has ended. A large pool ends that scan in the background. */

@@ -5,8 +5,8 @@ import { ifPresent } from '../../host/files/if-present.js';
 import { requireNoMounts } from '../trees/foreign-objects.js';
 import { run, runOk } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';
-import { lstatSync } from '../../host/lanes/blocking.js';
 import { lstat, readdir, rename, rmdir } from '../../host/lanes/files.js';
+import { matching } from '../trees/matching.js';
 
 /** Number of the inode that the root directory of every subvolume has (BTRFS_FIRST_FREE_OBJECTID). */
 const ROOT_INODE = 256;
@@ -20,8 +20,8 @@ export interface Nested {
   readonly isSnapshotOfOuter?: true;
 }
 
-export function isSubvolume(path: string): boolean {
-  const found = lstatSync(path, { throwIfNoEntry: false });
+export async function isSubvolume(path: string): Promise<boolean> {
+  const found = await ifPresent(lstat(path));
   return found?.isDirectory() === true && found.ino === ROOT_INODE;
 }
 
@@ -90,7 +90,7 @@ async function identityOf(path: string): Promise<Identity> {
 async function identityAt(root: string, path: string): Promise<Identity | undefined> {
   const isThere = async (): Promise<boolean> => {
     try {
-      return (await hasPlainParents(root, path)) && isSubvolume(join(root, path));
+      return (await hasPlainParents(root, path)) && (await isSubvolume(join(root, path)));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENAMETOOLONG') return false;
       throw error;
@@ -152,7 +152,7 @@ export async function copySubvolume(source: string, target: string): Promise<voi
     const from = join(source, path);
     const to = await clearPlace(target, path);
     // It was deleted after the listing, or its line was forged.
-    if (to === undefined || !isSubvolume(from)) continue;
+    if (to === undefined || !(await isSubvolume(from))) continue;
     await snapshotSubvolume(from, to);
     // A running container can replace its subvolume by a link to one of a different volume.
     if ((await identityOf(to)).parentUuid !== uuid)
@@ -186,8 +186,8 @@ export async function clearPlace(root: string, path: string): Promise<string | u
  * @param beforeNested Runs before the first change to a subvolume that has others in it.
  */
 export async function removeSubvolume(path: string, trash: string, beforeNested?: () => Promise<void>): Promise<void> {
-  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return;
-  if (!isSubvolume(path)) return removeDirectory(path, trash);
+  if ((await ifPresent(lstat(path))) === undefined) return;
+  if (!(await isSubvolume(path))) return removeDirectory(path, trash);
   if ((await run(['btrfs', 'subvolume', 'delete', path])).exitCode === 0) return;
   await beforeNested?.();
   let aside = path;
@@ -202,7 +202,8 @@ export async function removeSubvolume(path: string, trash: string, beforeNested?
 }
 
 async function removeNested(path: string): Promise<void> {
-  const nested = (await nestedSubvolumes(path)).map((one) => join(path, one.path)).filter((one) => isSubvolume(one));
+  const listed = (await nestedSubvolumes(path)).map((one) => join(path, one.path));
+  const nested = await matching(listed, isSubvolume);
   // A subvolume cannot be taken out of a read-only one.
   for (const one of [path, ...nested]) await setReadOnly(one, false);
   for (const one of nested.reverse()) await run(['btrfs', 'subvolume', 'delete', one]);
@@ -217,7 +218,7 @@ async function removeByWalking(path: string): Promise<void> {
 
 async function removeDirectory(path: string, trash: string): Promise<void> {
   for (const name of await readdir(path)) {
-    if (isSubvolume(join(path, name))) await removeSubvolume(join(path, name), trash);
+    if (await isSubvolume(join(path, name))) await removeSubvolume(join(path, name), trash);
   }
   await removeTree(path);
 }

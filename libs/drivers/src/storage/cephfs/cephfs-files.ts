@@ -12,8 +12,8 @@ const GLANCE_MS = 3_000;
 const QUOTA = 'ceph.quota.max_bytes';
 
 /**
- * File access in a mounted pool. A system call there blocks while Ceph is silent, and would hold the event loop or one of Node's four
- * threads. So each step is a program with a time limit, and none starts unless Ceph has just answered.
+ * File access in a mounted pool. A system call there blocks while Ceph is silent, and a change has to be refused when its member has
+ * lost the volume. So each step is a program with a time limit, and none starts unless Ceph has just answered.
  */
 export class CephfsFiles {
   /** @param stopped Ends the programs that take long. */

@@ -31,7 +31,7 @@ export class CephfsPools implements Pools {
     validatePoolConfig(config, CEPHFS_POOL_KEYS.rules);
   }
 
-  fillConfig(pool: PoolSpec): Config {
+  async fillConfig(pool: PoolSpec): Promise<Config> {
     const { cluster, user } = clientOf(pool);
     const source = sourceOf(pool.config);
     return { 'cephfs.cluster_name': cluster, 'cephfs.user.name': user, source: pool.config['source'] || source, 'cephfs.path': source };

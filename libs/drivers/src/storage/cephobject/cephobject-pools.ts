@@ -21,7 +21,7 @@ export class CephObjectPools implements Pools {
     validatePoolConfig(config, POOL_KEYS.rules);
   }
 
-  fillConfig({ config }: PoolSpec): Config {
+  async fillConfig({ config }: PoolSpec): Promise<Config> {
     requireEndpoint(config);
     return { [CLUSTER]: config[CLUSTER] || 'ceph', [USER]: config[USER] || 'admin' };
   }

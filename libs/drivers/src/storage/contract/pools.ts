@@ -13,7 +13,7 @@ export interface Pools {
   /** @throws Fault `invalid` for an unknown key or an invalid value */
   validate(config: Config): void;
   /** The keys that a new pool gets when the user left them out, such as `source`. */
-  fillConfig(pool: PoolSpec): Config;
+  fillConfig(pool: PoolSpec): Promise<Config>;
   /** @returns the configuration to store. Its `source` finds the pool again later. */
   create(pool: PoolSpec): Promise<Config>;
   /** Applies a change of the configuration. */

@@ -42,7 +42,7 @@ export class DirBackEnd implements TreeBackEnd {
   async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
     if (isBindMount(pool) && !(await isSameDirectory(sourceOf(pool), pool.path))) await bindMount(sourceOf(pool), pool.path);
     const ownRoot = ownRootOf(pool);
-    makeFolders(pool, ownRoot);
+    await makeFolders(pool, ownRoot);
     const staging = join(ownRoot, STAGING);
     await spreadOverDisk(staging, onProblem);
     const trash = new Trash(join(ownRoot, TRASH), (error) => onProblem('Failed to remove a volume', error));

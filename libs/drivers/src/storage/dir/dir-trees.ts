@@ -1,4 +1,4 @@
-import { fileDisk } from '../../disk/disk-file.js';
+import { fileDisk, type VolumeDisk } from '../../disk/disk-file.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import { sourcePath } from '../layout/volume-layout.js';
 import { requireNoMounts } from '../trees/foreign-objects.js';
@@ -6,13 +6,12 @@ import { type Copier, copyVolume } from '../trees/tree-copy.js';
 import type { Trash } from '../trees/tree-removal.js';
 import type { Trees } from '../trees/trees.js';
 import { renameDurably, syncFileSystem } from '../trees/durable.js';
-import { mkdirSync, renameSync } from '../../host/lanes/blocking.js';
+import { mkdir, rename } from '../../host/lanes/files.js';
 
 /** Trees as plain directories. A clone is a copy, with reflinks where the file system has them. */
 export class DirTrees implements Trees {
   readonly clonesAtOnce = false;
   readonly movesSnapshotsTogether = true;
-  readonly disk = fileDisk;
 
   constructor(
     private readonly copier: Copier,
@@ -20,7 +19,11 @@ export class DirTrees implements Trees {
   ) {}
 
   async make(path: string): Promise<void> {
-    mkdirSync(path, { mode: 0o700 });
+    await mkdir(path, { mode: 0o700 });
+  }
+
+  async disk(path: string): Promise<VolumeDisk> {
+    return fileDisk(path);
   }
 
   makeApart(path: string): Promise<void> {
@@ -51,10 +54,9 @@ export class DirTrees implements Trees {
     return work(path);
   }
 
-  /** A launch waits for the rename of its new volume, which takes ten times as long through the thread pool. */
   async move(from: string, to: string, newVolume?: VolumeSpec): Promise<void> {
     if (newVolume === undefined) await renameDurably(from, to);
-    else renameSync(from, to);
+    else await rename(from, to);
   }
 
   syncContent(path: string): Promise<void> {

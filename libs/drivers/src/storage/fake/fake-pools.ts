@@ -21,7 +21,7 @@ export class FakePools implements Pools {
     validatePoolConfig({ ...config, source: '' }, this.definition.poolKeys.rules);
   }
 
-  fillConfig(pool: PoolSpec): Config {
+  async fillConfig(pool: PoolSpec): Promise<Config> {
     return { source: (pool.config['source'] ?? '') === '' ? pool.path : (pool.config['source'] ?? '') };
   }
 

@@ -40,7 +40,7 @@ export class FakeReplicas implements Replicas {
   }
 
   async rename(pool: PoolSpec, from: VolumeRef | SnapshotRef, to: VolumeRef): Promise<void> {
-    await rename(sourcePath({ pool, from }), freeVolumePath(pool, to));
+    await rename(sourcePath({ pool, from }), await freeVolumePath(pool, to));
   }
 
   remove(pool: PoolSpec, tree: VolumeRef): Promise<void> {

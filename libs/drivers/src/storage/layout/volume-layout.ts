@@ -4,8 +4,10 @@ import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { DEVICES } from '../../disk/disk-file.js';
 import type { CopySource, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec, VolumeType } from '../contract/specs.js';
-import { chmodSync, chownSync, lstatSync, mkdirSync } from '../../host/lanes/blocking.js';
-import { chmod, chown, readdir, stat } from '../../host/lanes/files.js';
+import { chmod, lstat, mkdir, readdir, stat } from '../../host/lanes/files.js';
+import { change, completeStep, runStep } from '../../host/lanes/steps.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 /** The paths and modes in a pool's directory. They are those of stock Incus. */
 
@@ -74,9 +76,9 @@ export const alreadyThere = (what: 'Volume' | 'Snapshot', pool: PoolSpec, path: 
   conflict(`${what} path "${relative(pool.path, path)}" already exists`);
 
 /** @throws Fault `conflict` when there is something of the volume's name. */
-export function freeVolumePath(pool: PoolSpec, volume: VolumeRef): string {
+export async function freeVolumePath(pool: PoolSpec, volume: VolumeRef): Promise<string> {
   const path = volumePath(pool, volume);
-  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) throw alreadyThere('Volume', pool, path);
+  if ((await ifPresent(lstat(path))) !== undefined) throw alreadyThere('Volume', pool, path);
   return path;
 }
 
@@ -119,35 +121,28 @@ export const formerPath = (ownRoot: string, volume: VolumeRef): string =>
 export const stagingPath = (ownRoot: string, kind: string): string => join(ownRoot, STAGING, `${kind}-${randomBytes(8).toString('hex')}`);
 
 /** Creates a directory with this mode, whatever the umask. An existing one keeps its mode, which the user may have chosen. */
-export function makeFolder(path: string, mode: number): void {
+export async function makeFolder(path: string, mode: number): Promise<void> {
   try {
-    if (mkdirSync(path, { recursive: true }) !== undefined) chmodSync(path, mode);
+    if ((await mkdir(path, { recursive: true })) !== undefined) await completeStep(change.chmod(path, mode));
   } catch (error) {
+    if (isLaneFault(error)) throw error;
     throw new Fault('internal', `Failed to create directory "${path}"`, {}, { cause: error });
   }
 }
 
 /** Creates the top-level directories of a pool. Safe to repeat. @param ownRoot See `TreeBackEnd.ownRoot`. */
-export function makeFolders(pool: PoolSpec, ownRoot = pool.path): void {
-  for (const [folder, mode] of Object.entries(CONTENT_FOLDERS)) makeFolder(join(pool.path, folder), mode);
-  for (const [folder, mode] of Object.entries(OWN_FOLDERS)) makeFolder(join(ownRoot, folder), mode);
+export async function makeFolders(pool: PoolSpec, ownRoot = pool.path): Promise<void> {
+  for (const [folder, mode] of Object.entries(CONTENT_FOLDERS)) await makeFolder(join(pool.path, folder), mode);
+  for (const [folder, mode] of Object.entries(OWN_FOLDERS)) await makeFolder(join(ownRoot, folder), mode);
 }
 
 /** Keeps the host's users away from the custom volumes of a pool. A guest can put a program there that is set-user-ID root on the host. */
 export const closeCustomVolumes = (pool: PoolSpec): Promise<void> => chmod(join(pool.path, FOLDERS.custom), 0o700);
 
 /** Restricts a new instance volume to root and the instance. A custom volume gets its `initial.*` owner and mode. */
-export function closeVolume(path: string, volume: VolumeSpec): void {
+export async function closeVolume(path: string, volume: VolumeSpec): Promise<void> {
   const { uid, gid, mode } = ownerOfNew(volume);
-  chownSync(path, uid, gid);
-  chmodSync(path, mode);
-}
-
-/** As {@link closeVolume}, for a volume that may wait for the network. */
-export async function closeVolumeAsync(path: string, volume: VolumeSpec): Promise<void> {
-  const { uid, gid, mode } = ownerOfNew(volume);
-  await chown(path, uid, gid);
-  await chmod(path, mode);
+  await runStep(change.chown(path, uid, gid), change.chmod(path, mode));
 }
 
 const ownerOfNew = (volume: VolumeSpec): ReturnType<typeof initialOwner> =>
@@ -164,17 +159,9 @@ export function initialOwner({ config }: VolumeSpec): { readonly uid: number; re
 }
 
 /** See `Volumes.prepare`. */
-export function giveToInstance(path: string, ownerUid: number): void {
-  const before = lstatSync(path);
-  if (before.uid !== ownerUid || before.gid !== 0) chownSync(path, ownerUid, 0);
-  if ((before.mode & 0o7777) !== 0o100) chmodSync(path, 0o100);
-}
-
-/** As {@link giveToInstance}, for a volume that may wait for the network. */
-export async function giveToInstanceAsync(path: string, ownerUid: number): Promise<void> {
-  const before = await stat(path);
-  if (before.uid !== ownerUid || before.gid !== 0) await chown(path, ownerUid, 0);
-  if ((before.mode & 0o7777) !== 0o100) await chmod(path, 0o100);
+export async function giveToInstance(path: string, ownerUid: number): Promise<void> {
+  const { uid, gid, mode } = await lstat(path);
+  if (uid !== ownerUid || gid !== 0 || (mode & 0o7777) !== 0o100) await runStep(change.chown(path, ownerUid, 0), change.chmod(path, 0o100));
 }
 
 /** Whether the path is a directory. @throws Fault for any error except a missing path */

@@ -1,14 +1,14 @@
 /** With `use_devicesfile=1`, the default of RHEL and Fedora, LVM sees only the devices that its devices file lists. */
 import { join } from 'node:path';
 import { runOk } from '../programs/programs.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 
 /** Without the file LVM sees every device. Adding one would create it, and hide all others. */
 async function isInUse(): Promise<boolean> {
   const settings = await runOk(['lvm', 'config', '--typeconfig', 'full', 'devices']);
   const name = /^\s*devicesfile="(.+)"$/m.exec(settings)?.[1];
   const directory = join(process.env['LVM_SYSTEM_DIR'] ?? '/etc/lvm', 'devices');
-  return /^\s*use_devicesfile=1$/m.test(settings) && name !== undefined && existsSync(join(directory, name));
+  return /^\s*use_devicesfile=1$/m.test(settings) && name !== undefined && (await isPresent(join(directory, name)));
 }
 
 /** Only for a pool's own loop file, or a disk that the operator has named as its source. Safe to repeat. */

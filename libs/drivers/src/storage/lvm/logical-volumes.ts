@@ -8,7 +8,8 @@ import { run, runOk } from '../programs/programs.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { settingOf } from '../config/volume-config.js';
 import { disksOf, FOLDERS, FORMER, type PlacedPool, STAGING } from '../layout/volume-layout.js';
-import { lstatSync } from '../../host/lanes/blocking.js';
+import { lstat } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 
 /** Names of logical volumes as stock Incus makes them, and the commands that deal with them. */
 
@@ -172,7 +173,7 @@ export async function tagsOf(group: string): Promise<readonly string[] | undefin
   throw new Fault('internal', `Failed to look for volume group "${group}": ${stderr.trim()}`);
 }
 
-export const isActive = (device: string): boolean => lstatSync(device, { throwIfNoEntry: false }) !== undefined;
+export const isActive = async (device: string): Promise<boolean> => (await ifPresent(lstat(device))) !== undefined;
 
 export const STRIPE_KEYS = ['lvm.stripes', 'lvm.stripes.size'];
 

@@ -25,8 +25,9 @@ import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import { disksOf, inSnapshots, makeFolders, STAGING } from '../layout/volume-layout.js';
-import { lstatSync, rmSync } from '../../host/lanes/blocking.js';
-import { rmdir, truncate } from '../../host/lanes/files.js';
+import { rm, rmdir, truncate } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { matching } from '../trees/matching.js';
 import { devicesFileAdvice, listDevice, unlistDevice } from './devices-file.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
@@ -63,7 +64,7 @@ export class LvmBackEnd implements TreeBackEnd {
     private readonly copier: Copier,
   ) {}
 
-  fill(pool: PoolSpec): Config {
+  async fill(pool: PoolSpec): Promise<Config> {
     const { config } = pool;
     if (isFalse(config['lvm.use_thinpool'])) {
       for (const key of ['lvm.thinpool_name', 'lvm.thinpool_metadata_size'])
@@ -73,7 +74,7 @@ export class LvmBackEnd implements TreeBackEnd {
       'volatile.initial_source': sourceOf(pool),
       ...(isThin(pool) ? { 'lvm.thinpool_name': thinPoolOf(pool) } : {}),
     };
-    if (isOnLoopFile(pool)) return { ...common, source: loopFile(pool), size: newLoopSize(pool), 'lvm.vg_name': groupOf(pool) };
+    if (isOnLoopFile(pool)) return { ...common, source: loopFile(pool), size: await newLoopSize(pool), 'lvm.vg_name': groupOf(pool) };
     if (isAbsolute(sourceOf(pool))) return { ...common, 'lvm.vg_name': groupOf(pool) };
     return { ...common, 'lvm.vg_name': config['lvm.vg_name'] || sourceOf(pool) };
   }
@@ -90,7 +91,7 @@ export class LvmBackEnd implements TreeBackEnd {
       return pool.config;
     }
     if ((await tagsOf(group)) !== undefined) throw invalid(`A volume group already exists called ${quote(group)}`);
-    if (!isOnLoopFile(pool) && !isBlockDevice(source)) throw invalid('Custom loop file locations are not supported');
+    if (!isOnLoopFile(pool) && !(await isBlockDevice(source))) throw invalid('Custom loop file locations are not supported');
     const device = isOnLoopFile(pool) ? await attachNew(pool, undo) : source;
     if (!isOnLoopFile(pool) && isTrue(pool.config['source.wipe'])) await wipeDisk(device);
     const metadata = sizeOption('--metadatasize', pool.config['lvm.metadata_size']);
@@ -116,7 +117,7 @@ export class LvmBackEnd implements TreeBackEnd {
 
   async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
     const own = await claimVolumes(pool, onProblem);
-    makeFolders(pool);
+    await makeFolders(pool);
     const [files, disks] = [new LvmTrees(pool, this.copier), new LvmDisks(disksOf(pool), this.copier)];
     const places = new Map<string, Mountable | undefined>();
     const diskPlaces: string[] = [];
@@ -136,7 +137,10 @@ export class LvmBackEnd implements TreeBackEnd {
       else if (inSnapshots(pool, path)) places.set(path, undefined);
       else {
         const device = deviceOf(pool, path);
-        places.set(path, { isMountedAs: (entry) => isActive(device) && entry.device === numberOf(device), mount: () => files.reach(path) });
+        places.set(path, {
+          isMountedAs: async (entry) => (await isActive(device)) && entry.device === (await numberOf(device)),
+          mount: () => files.reach(path),
+        });
       }
     }
     const trees = new TreesWithDisks(pool, files, disks, files, onProblem);
@@ -155,7 +159,7 @@ export class LvmBackEnd implements TreeBackEnd {
   }
 
   async isMade(pool: PoolSpec): Promise<boolean> {
-    if (isOnLoopFile(pool) && !hasLoopFile(pool)) return false;
+    if (isOnLoopFile(pool) && !(await hasLoopFile(pool))) return false;
     const isAttachedHere = isOnLoopFile(pool) && (await loopDevicesOf(pool)).length === 0;
     if (isAttachedHere) await attach(pool);
     if ((await tagsOf(groupOf(pool)))?.includes(ownerOf(pool)) === true) return true;
@@ -173,11 +177,11 @@ export class LvmBackEnd implements TreeBackEnd {
     if (!isFileInUse) await detachForGood(pool);
     await removeDiskPlaces(pool);
     await removePlace(pool.path);
-    if (isOnLoopFile(pool) && !isFileInUse) rmSync(loopFile(pool), { force: true });
+    if (isOnLoopFile(pool) && !isFileInUse) await rm(loopFile(pool), { force: true });
   }
 
   async removeFolder(path: string): Promise<void> {
-    if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) await rmdir(path);
+    await ifPresent(rmdir(path));
   }
 
   async resources(pool: PoolSpec): Promise<PoolResources> {
@@ -252,7 +256,7 @@ async function claimVolumes(pool: PoolSpec, onProblem: OnProblem): Promise<OwnVo
   // With a tag they no longer depend on their rows, which lag behind during a rename.
   const untagged = [...thinPool, ...(isSharedGroup(pool, tags) ? own : [])].filter((volume) => !volume.tags.includes(owner));
   await change(pool, untagged, '--addtag', owner);
-  const inactive = own.filter(({ name, path }) => !inSnapshots(pool, path) && !isActive(join('/dev', group, name)));
+  const inactive = await matching(own, async ({ name, path }) => !inSnapshots(pool, path) && !(await isActive(join('/dev', group, name))));
   const activate = ['--activate', 'y', '--ignoreactivationskip'];
   try {
     await change(pool, [...thinPool, ...inactive], ...activate);
@@ -325,11 +329,11 @@ async function loopDevicesOf(pool: PoolSpec): Promise<string[]> {
 }
 
 async function detachForGood(pool: PoolSpec): Promise<void> {
-  for (const device of hasLoopFile(pool) ? await loopDevicesOf(pool) : []) await unlistDevice(device);
+  for (const device of (await hasLoopFile(pool)) ? await loopDevicesOf(pool) : []) await unlistDevice(device);
   await detach(pool);
 }
 
 async function detach(pool: PoolSpec): Promise<void> {
-  if (!hasLoopFile(pool)) return;
+  if (!(await hasLoopFile(pool))) return;
   for (const device of await loopDevicesOf(pool)) await runOk(['losetup', '--detach', device]);
 }

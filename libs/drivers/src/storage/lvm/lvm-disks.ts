@@ -6,7 +6,7 @@ import { SparseWriter } from '../../disk/sparse-writer.js';
 import { diskAt, type DiskTrees } from '../block/disk-trees.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { inSnapshots, storedAt } from '../layout/volume-layout.js';
-import { existsSync, realpathSync } from '../../host/lanes/blocking.js';
+import { isPresent, realpath } from '../../host/lanes/files.js';
 import { deviceOf, figures, groupOf, isActive, isThin, lvm, STRIPE_KEYS, thinPoolOf, thinSpace } from './logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from './lvm-trees.js';
 
@@ -16,12 +16,12 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
 
   async resize(path: string, bytes: number, volume?: VolumeSpec): Promise<void> {
     const whole = Math.ceil(bytes / EXTENT_BYTES) * EXTENT_BYTES;
-    if (!existsSync(path)) {
+    if (!(await isPresent(path))) {
       await this.allocate(path, whole, volume);
       await this.erase(path, 0);
       return this.reach(path);
     }
-    const before = bytesOf(deviceOf(this.pool, path));
+    const before = await bytesOf(deviceOf(this.pool, path));
     if (whole < before) await lvm('lvreduce', '--force', '--yes', '--size', `${whole}b`, this.nameOf(path));
     if (whole <= before) return;
     await lvm('lvextend', '--size', `${whole}b`, this.nameOf(path));
@@ -30,7 +30,7 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
 
   async usedBytes(path: string): Promise<number | undefined> {
     if (inSnapshots(this.pool, path)) return undefined;
-    return isThin(this.pool) ? (await thinSpace(this.nameOf(path))).used : bytesOf(deviceOf(this.pool, path));
+    return isThin(this.pool) ? (await thinSpace(this.nameOf(path))).used : await bytesOf(deviceOf(this.pool, path));
   }
 
   override cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
@@ -40,22 +40,21 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
   override async clone(from: string, path: string, signal: AbortSignal, volume = storedAt(this.pool, from)): Promise<void> {
     signal.throwIfAborted();
     await this.reach(from);
-    if (!this.clonesAtOnce) return copyDisk(realpathSync(deviceOf(this.pool, from)), diskAt(this, path, volume), signal);
+    if (!this.clonesAtOnce) return copyDisk(await realpath(deviceOf(this.pool, from)), diskAt(this, path, volume), signal);
     await this.snapshot(from, path);
     await this.reach(path);
   }
 
   override async reach(path: string): Promise<void> {
-    if (isLinked(path)) return;
+    if (await isLinked(path)) return;
     const device = deviceOf(this.pool, path);
-    if (!isActive(device)) await lvm('lvchange', '--activate', 'y', '--ignoreactivationskip', this.nameOf(path));
+    if (!(await isActive(device))) await lvm('lvchange', '--activate', 'y', '--ignoreactivationskip', this.nameOf(path));
     // The device node keeps its name when the volume group is renamed.
-    linkDevice(path, realpathSync(device));
+    await linkDevice(path, await realpath(device));
   }
 
-  protected override hide(path: string): Promise<void> {
-    unlinkDevices(path);
-    return Promise.resolve();
+  protected override async hide(path: string): Promise<void> {
+    await unlinkDevices(path);
   }
 
   /** The writer has already flushed it. */
@@ -72,8 +71,8 @@ export class LvmDisks extends LvmTrees implements DiskTrees {
 
 /** `lvcreate` wipes the first 4 KiB. In a thin pool that does not zero its chunks, the rest of that chunk then shows a deleted volume. */
 async function eraseFirstChunk(pool: PoolSpec, device: string): Promise<void> {
-  const bytes = Math.min(await chunkBytesOf(pool, device), bytesOf(device));
-  const writer = await SparseWriter.open(realpathSync(device));
+  const bytes = Math.min(await chunkBytesOf(pool, device), await bytesOf(device));
+  const writer = await SparseWriter.open(await realpath(device));
   try {
     let hasOldData = false;
     for await (const { at, data } of fullPieces(writer.handle, bytes)) {
@@ -89,7 +88,7 @@ async function eraseFirstChunk(pool: PoolSpec, device: string): Promise<void> {
 
 /** The kernel reports the chunk size as the discard granularity, except with `discards=ignore`. Asking LVM is slower. */
 async function chunkBytesOf(pool: PoolSpec, device: string): Promise<number> {
-  const granularity = allocationBytesOf(device);
+  const granularity = await allocationBytesOf(device);
   if (granularity >= THIN_CHUNK_BYTES_MIN) return granularity;
   const [bytes = THIN_CHUNK_BYTES_MIN] = await figures('lvs', 'chunk_size', `${groupOf(pool)}/${thinPoolOf(pool)}`);
   return bytes;

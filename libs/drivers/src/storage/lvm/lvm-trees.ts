@@ -21,14 +21,16 @@ import {
   usedBytesAt,
   XFS_BYTES_MIN,
 } from '../block/file-systems.js';
-import { dropMountCopies, isMountPoint, makePlace, mountedType, unmountPlace } from '../block/mounted-places.js';
+import { dropMountCopies, isMountPoint, makePlace, mountedType, movePlace, unmountPlace } from '../block/mounted-places.js';
 import type { TreeLimits } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { FileTrees, ForeignObject } from '../trees/trees.js';
 import { requireUnchanged } from '../config/volume-config.js';
 import { inSnapshots, type PlacedPool, sourcePath, STAGING, stagingPath, storedAt } from '../layout/volume-layout.js';
-import { existsSync, readdirSync, renameSync, rmdirSync } from '../../host/lanes/blocking.js';
+import { isPresent, readdir, rmdir } from '../../host/lanes/files.js';
+import { change, completeStep } from '../../host/lanes/steps.js';
+import { matching } from '../trees/matching.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   deviceOf,
@@ -86,8 +88,8 @@ export class LvmTrees implements FileTrees, TreeLimits {
     return formatOfDevice(this.pool, deviceOf(this.pool, path));
   }
 
-  reservedBytes(path: string): number | undefined {
-    return isThin(this.pool) ? undefined : bytesOf(deviceOf(this.pool, path));
+  async reservedBytes(path: string): Promise<number | undefined> {
+    return isThin(this.pool) ? undefined : await bytesOf(deviceOf(this.pool, path));
   }
 
   async configure(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
@@ -107,7 +109,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     await this.reach(from);
     if (!this.clonesAtOnce) {
       const device = deviceOf(this.pool, from);
-      await this.makeSized(path, bytesOf(device), storedAt(this.pool, from), await typeOf(device));
+      await this.makeSized(path, await bytesOf(device), storedAt(this.pool, from), await typeOf(device));
       return this.copier.copy(from, path, { signal });
     }
     await this.snapshot(from, path);
@@ -148,8 +150,8 @@ export class LvmTrees implements FileTrees, TreeLimits {
   async reach(path: string, volume = storedAt(this.pool, path)): Promise<void> {
     if (await isMountPoint(path)) return;
     const device = deviceOf(this.pool, path);
-    if (!isActive(device)) await lvm('lvchange', '--activate', 'y', '--ignoreactivationskip', this.nameOf(path));
-    makePlace(path);
+    if (!(await isActive(device))) await lvm('lvchange', '--activate', 'y', '--ignoreactivationskip', this.nameOf(path));
+    await makePlace(path);
     const mount = (): Promise<void> => mountDevice(device, path, mountOptionsOf(this.pool, volume));
     try {
       await mount();
@@ -179,18 +181,16 @@ export class LvmTrees implements FileTrees, TreeLimits {
       await this.reach(from);
       throw error;
     }
-    rmdirSync(from);
-    makePlace(to);
+    await movePlace(from, to);
     if (!inSnapshots(this.pool, to)) await this.reach(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
   }
 
   async foreignObjects(paths: readonly string[]): Promise<ForeignObject[]> {
     if (paths.length === 0) return [];
     const volumes = await listVolumesOf(groupOf(this.pool));
-    return paths
-      .flatMap((path) => dependentsOf(volumeNameOf(this.pool, path), volumes))
-      .filter(({ name }) => this.stockSnapshotAt(name) === undefined)
-      .map(({ name }) => foreignSnapshot(groupOf(this.pool), name));
+    const dependents = paths.flatMap((path) => dependentsOf(volumeNameOf(this.pool, path), volumes));
+    const foreign = await matching(dependents, async ({ name }) => (await this.stockSnapshotAt(name)) === undefined);
+    return foreign.map(({ name }) => foreignSnapshot(groupOf(this.pool), name));
   }
 
   async asForeign(path: string): Promise<ForeignObject[]> {
@@ -198,13 +198,13 @@ export class LvmTrees implements FileTrees, TreeLimits {
   }
 
   /** The path of a snapshot that a stock server made outside of a thin pool. */
-  private stockSnapshotAt(name: string): string | undefined {
+  private async stockSnapshotAt(name: string): Promise<string | undefined> {
     const path = isThin(this.pool) ? undefined : pathOfName(this.pool, name);
-    return path !== undefined && inSnapshots(this.pool, path) && existsSync(path) ? path : undefined;
+    return path !== undefined && inSnapshots(this.pool, path) && (await isPresent(path)) ? path : undefined;
   }
 
   async discard(path: string): Promise<void> {
-    if (!existsSync(path)) return;
+    if (!(await isPresent(path))) return;
     await this.hide(path);
     await dropMountCopies(this.pool, path);
     await this.freeSnapshots(path);
@@ -214,14 +214,14 @@ export class LvmTrees implements FileTrees, TreeLimits {
       if (await this.exists(path)) throw error;
     }
     // A staged path without a logical volume is a plain directory.
-    if (readdirSync(path).length === 0) rmdirSync(path);
+    if ((await readdir(path)).length === 0) await rmdir(path);
     else await removeTree(path);
   }
 
   async limit(path: string, bytes: number | undefined, volume?: VolumeSpec): Promise<void> {
     if (bytes === undefined) return;
     const device = deviceOf(this.pool, path);
-    const [before, wanted] = [bytesOf(device), this.bytesFor(bytes, volume)];
+    const [before, wanted] = [await bytesOf(device), this.bytesFor(bytes, volume)];
     if (wanted < before && path.startsWith(join(this.pool.path, STAGING)) && (await typeOf(device)) === 'xfs')
       return this.remake(path, wanted, volume);
     const program = wanted > before ? 'lvextend' : 'lvreduce';
@@ -233,7 +233,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
   }
 
   limitOf(path: string): Promise<number | undefined> {
-    return Promise.resolve(bytesOf(deviceOf(this.pool, path)));
+    return bytesOf(deviceOf(this.pool, path));
   }
 
   /** LVM does not count shared blocks: this is what the file system uses. */
@@ -267,7 +267,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     await this.allocate(path, bytes, volume);
     await format(deviceOf(this.pool, path), type, isThin(this.pool), createOptionsOf(this.pool, volume));
     await this.reach(path);
-    clearRoot(path);
+    await clearRoot(path);
   }
 
   /** Makes the logical volume of a path. In a thin pool it reads as zeros. */
@@ -285,13 +285,13 @@ export class LvmTrees implements FileTrees, TreeLimits {
     requireReadableName(this.pool, path);
     const name = volumeNameOf(this.pool, path);
     const tags = [ownerOf(this.pool), ...(looksLikeDisk(this.pool, path) ? [HOLDS_FILES] : [])];
-    const isNew = !existsSync(path);
-    makePlace(path);
+    const isNew = !(await isPresent(path));
+    await makePlace(path);
     try {
       await lvm('lvcreate', '--name', name, ...tags.flatMap((tag) => ['--addtag', tag]), ...this.creationOptions(), ...options);
     } catch (error) {
       // With its directory, the clean-up would remove the logical volume that had the name before.
-      if (isNew && (messageOf(error).includes('already exists') || !(await this.exists(path)))) rmdirSync(path);
+      if (isNew && (messageOf(error).includes('already exists') || !(await this.exists(path)))) await completeStep(change.rmdir(path));
       throw error;
     }
   }
@@ -343,15 +343,15 @@ export class LvmTrees implements FileTrees, TreeLimits {
   }
 
   private async moveFolder(from: string, to: string): Promise<void> {
-    for (const name of readdirSync(from)) await this.prepareName(join(from, name), join(to, name));
+    for (const name of await readdir(from)) await this.prepareName(join(from, name), join(to, name));
     await this.hide(from);
-    makePlace(to);
+    await makePlace(to);
     // Each directory follows its volume at once, so that a failure leaves them as a mount would find them.
-    for (const name of readdirSync(from)) {
+    for (const name of await readdir(from)) {
       await lvm('lvrename', groupOf(this.pool), volumeNameOf(this.pool, join(from, name)), volumeNameOf(this.pool, join(to, name)));
-      renameSync(join(from, name), join(to, name));
+      await completeStep(change.rename(join(from, name), join(to, name)));
     }
-    rmdirSync(from);
+    await rmdir(from);
   }
 
   /** Snapshots that stock Incus made without a thin pool go with their volume: they become volumes themselves. */
@@ -359,7 +359,7 @@ export class LvmTrees implements FileTrees, TreeLimits {
     if (isThin(this.pool)) return;
     const name = volumeNameOf(this.pool, path);
     for (const { name: snapshot, origin } of await listVolumesOf(groupOf(this.pool))) {
-      const place = origin === name ? this.stockSnapshotAt(snapshot) : undefined;
+      const place = origin === name ? await this.stockSnapshotAt(snapshot) : undefined;
       if (place === undefined) continue;
       const staged = stagingPath(this.pool.path, 'freed');
       await this.clone(place, staged, new AbortController().signal);

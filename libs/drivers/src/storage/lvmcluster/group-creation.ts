@@ -7,7 +7,7 @@ import { devicesFileAdvice, listDevice } from '../lvm/devices-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { groupOf, hasOtherOwner, listVolumesOf, lvm, ownerOf, sizeOption, USED } from '../lvm/logical-volumes.js';
 import { run, runOk } from '../programs/programs.js';
-import { realpathSync } from '../../host/lanes/blocking.js';
+import { realpath } from '../../host/lanes/files.js';
 import { type Group, listGroups, LOCKING_ADVICE, notShared, requireSharedGroup, startLocking } from './shared-group.js';
 
 /** The member that creates a pool waits two minutes for the others. */
@@ -16,7 +16,7 @@ const LOCK_START_MS = 100_000;
 const METADATA_SIZE = '16MiB';
 
 /** On the first member: creates the pool's volume group, or takes an empty one. @param onChecked Called before the first change. */
-export async function claimGroup(pool: PoolSpec, undo: Undo, onChecked: () => void): Promise<void> {
+export async function claimGroup(pool: PoolSpec, undo: Undo, onChecked: () => Promise<void>): Promise<void> {
   const name = groupOf(pool);
   if (sourceOf(pool) === '') throw invalid('lvmcluster requires a shared physical device or a pre-existing shared VG to be used as source');
   if ((pool.config['size'] ?? '') !== '') throw invalid('Cannot specify size: an lvmcluster pool has the size of its volume group');
@@ -25,7 +25,7 @@ export async function claimGroup(pool: PoolSpec, undo: Undo, onChecked: () => vo
   const tags = ['--addtag', USED, '--addtag', ownerOf(pool)];
   if (existing === undefined) {
     const device = await freeDevice(pool, groups);
-    onChecked();
+    await onChecked();
     if (isTrue(pool.config['source.wipe'])) await wipeDisk(device);
     const metadata = sizeOption('--metadatasize', pool.config['lvm.metadata_size'] || METADATA_SIZE);
     await lvm('vgcreate', '--shared', ...metadata, ...tags, '--', name, device).catch((error: unknown) => {
@@ -33,7 +33,7 @@ export async function claimGroup(pool: PoolSpec, undo: Undo, onChecked: () => vo
     });
   } else {
     await requireFree(pool, existing);
-    onChecked();
+    await onChecked();
     await lvm('vgchange', ...tags, '--', name);
   }
   undo.add('give the volume group back', () => freeGroup(pool));
@@ -42,9 +42,9 @@ export async function claimGroup(pool: PoolSpec, undo: Undo, onChecked: () => vo
 
 /** On each further member. It changes nothing on the disk, whatever `source.wipe` says. */
 export async function joinGroup(pool: PoolSpec): Promise<void> {
-  if (isAbsolute(sourceOf(pool)) && isBlockDevice(sourceOf(pool))) await listDevice(sourceOf(pool));
+  if (isAbsolute(sourceOf(pool)) && (await isBlockDevice(sourceOf(pool)))) await listDevice(sourceOf(pool));
   const group = await requireSharedGroup(groupOf(pool));
-  requireSource(pool, group);
+  await requireSource(pool, group);
   if (!group.tags.includes(USED) || hasOtherOwner(pool, group.tags))
     throw invalid(`Volume group ${quote(group.name)} is not the one that the other members use for pool ${quote(pool.name)}`);
   await startLocking(group.name, LOCK_START_MS);
@@ -55,15 +55,15 @@ export async function freeGroup(pool: PoolSpec): Promise<void> {
   await lvm('vgchange', '--deltag', USED, '--deltag', ownerOf(pool), '--', groupOf(pool));
 }
 
-function requireSource(pool: PoolSpec, { name, devices }: Group): void {
+async function requireSource(pool: PoolSpec, { name, devices }: Group): Promise<void> {
   const source = sourceOf(pool);
-  if (isAbsolute(source) && !(isBlockDevice(source) && devices.includes(realpathSync(source))))
+  if (isAbsolute(source) && !((await isBlockDevice(source)) && devices.includes(await realpath(source))))
     throw invalid(`A volume group already exists called ${quote(name)}, and ${quote(source)} is not one of its disks`);
 }
 
 async function requireFree(pool: PoolSpec, group: Group): Promise<void> {
   const { name } = group;
-  requireSource(pool, group);
+  await requireSource(pool, group);
   if (!group.isShared) throw invalid(notShared(name));
   if (group.tags.includes(USED)) throw invalid(`Volume group ${quote(name)} is already used by Incus`);
   // With a disk as the source, this is the group that an earlier pool with these keys has left.
@@ -77,8 +77,9 @@ async function requireFree(pool: PoolSpec, group: Group): Promise<void> {
 async function freeDevice(pool: PoolSpec, groups: readonly Group[]): Promise<string> {
   const source = sourceOf(pool);
   if (!isAbsolute(source)) throw invalid(`The requested volume group ${quote(source)} does not exist${await devicesFileAdvice(source)}`);
-  if (!isBlockDevice(source)) throw invalid(`${quote(source)} is not a block device`);
-  const user = groups.find(({ devices }) => devices.includes(realpathSync(source)));
+  if (!(await isBlockDevice(source))) throw invalid(`${quote(source)} is not a block device`);
+  const node = await realpath(source);
+  const user = groups.find(({ devices }) => devices.includes(node));
   if (user !== undefined)
     throw invalid(`${quote(source)} belongs to volume group ${quote(user.name)}. Use that group as the source, or remove it with vgremove`);
   // LVM does not show a single path of a multipath disk, or a disk that its filter hides.

@@ -13,7 +13,7 @@ import { commandLine } from '../trees/foreign-objects.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { ForeignObject } from '../trees/trees.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 import { readGroup } from './group-content.js';
 import { claimGroup, freeGroup, joinGroup } from './group-creation.js';
 import { findGroup, requireSharedGroup, startLocking } from './shared-group.js';
@@ -59,14 +59,15 @@ export class LvmClusterBackEnd implements TreeBackEnd {
     await startLocking(name, LOCK_START_MS);
     // One that comes from stock Incus lacks our tag.
     if (!tags.includes(ownerOf(pool))) await lvm('vgchange', '--addtag', USED, '--addtag', ownerOf(pool), name);
-    recordUse(pool);
+    await recordUse(pool);
     const trees = SharedTrees.of(pool, this.copier, onProblem);
     await trees.mount();
     return { trees, limits: trees, stop: () => trees.stop() };
   }
 
   async unmount(pool: PoolSpec): Promise<void> {
-    if (wasUsed(pool) && (await findGroup(groupOf(pool))) !== undefined) await SharedTrees.of(pool, this.copier, this.onProblem).unmount();
+    if ((await wasUsed(pool)) && (await findGroup(groupOf(pool))) !== undefined)
+      await SharedTrees.of(pool, this.copier, this.onProblem).unmount();
   }
 
   async resources(pool: PoolSpec): Promise<PoolResources> {
@@ -79,7 +80,7 @@ export class LvmClusterBackEnd implements TreeBackEnd {
   }
 
   async isMade(pool: PoolSpec): Promise<boolean> {
-    return wasUsed(pool) && (await findGroup(groupOf(pool)))?.tags.includes(ownerOf(pool)) === true;
+    return (await wasUsed(pool)) && (await findGroup(groupOf(pool)))?.tags.includes(ownerOf(pool)) === true;
   }
 
   /** Volumes that the database does not know. */
@@ -95,7 +96,7 @@ export class LvmClusterBackEnd implements TreeBackEnd {
 
   /** It holds only mount points and records, and nothing is mounted any more. */
   async removeFolder(path: string): Promise<void> {
-    if (existsSync(path)) await removeTree(path);
+    if (await isPresent(path)) await removeTree(path);
   }
 
   async remove(pool: PoolSpec): Promise<void> {

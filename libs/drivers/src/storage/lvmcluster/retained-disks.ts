@@ -38,7 +38,7 @@ export class RetainedDisks {
   /** Whether a program on this host has the volume's disk open. */
   async isOpen(volume: VolumeRef): Promise<boolean> {
     const device = this.deviceOf(volume);
-    return isActive(device) && Number(await runOk(['dmsetup', 'info', '--columns', '--noheadings', '-o', 'open', device])) !== 0;
+    return (await isActive(device)) && Number(await runOk(['dmsetup', 'info', '--columns', '--noheadings', '-o', 'open', device])) !== 0;
   }
 
   async stop(): Promise<void> {

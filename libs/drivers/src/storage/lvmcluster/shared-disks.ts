@@ -4,7 +4,7 @@ import { storedAt, volumePath } from '../layout/volume-layout.js';
 import { dependentsOf } from '../lvm/foreign-snapshots.js';
 import { deviceOf, groupOf, isActive, listVolumesOf, volumeNameOf } from '../lvm/logical-volumes.js';
 import { LvmDisks } from '../lvm/lvm-disks.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 import { volumeAt } from './group-content.js';
 import { isForMany, lock, sharedCreationOptions } from './volume-locks.js';
 
@@ -48,12 +48,12 @@ export class SharedDisks extends LvmDisks {
 
   /** Runs `work` under an exclusive lock. Only the current content of a volume ever has a shared one. */
   private async alone(path: string, work: () => Promise<void>): Promise<void> {
-    if (!this.isCurrent(path) || !isActive(deviceOf(this.pool, path))) return work();
+    if (!this.isCurrent(path) || !(await isActive(deviceOf(this.pool, path)))) return work();
     await this.lockAlone(path);
     try {
       await work();
     } finally {
-      if (existsSync(path) && isForMany(storedAt(this.pool, path))) await this.tryToShare(path);
+      if ((await isPresent(path)) && isForMany(storedAt(this.pool, path))) await this.tryToShare(path);
     }
   }
 

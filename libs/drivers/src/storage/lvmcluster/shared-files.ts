@@ -7,8 +7,7 @@ import { STAGING } from '../layout/volume-layout.js';
 import { deviceOf, groupOf, lvm, ownerOf, volumeNameOf } from '../lvm/logical-volumes.js';
 import { EXTENT_BYTES, LvmTrees } from '../lvm/lvm-trees.js';
 import { run, runOk } from '../programs/programs.js';
-import { existsSync } from '../../host/lanes/blocking.js';
-import { readdir, rm, writeFile } from '../../host/lanes/files.js';
+import { isPresent, readdir, rm, writeFile } from '../../host/lanes/files.js';
 import { lock, sharedCreationOptions, unlock } from './volume-locks.js';
 
 /** A file that proves that a directory holds a borrowed copy. */
@@ -51,7 +50,7 @@ export class SharedFiles extends LvmTrees {
     const parcel = this.parcelOf(path);
     await lock(this.pool, [volumeNameOf(this.pool, parcel)], 'exclusive');
     try {
-      makePlace(path);
+      await makePlace(path);
       await writeFile(join(path, COPY_MARK), '');
       const device = deviceOf(this.pool, parcel);
       await runOk(['tar', '--extract', '--numeric-owner', '--file', device, '--directory', path], {
@@ -64,7 +63,7 @@ export class SharedFiles extends LvmTrees {
 
   /** Empties a directory that {@link borrowCopy} has filled, unless the volume is mounted on it. */
   async removeCopy(path: string): Promise<void> {
-    if ((await mountPointsBelow(path)).length > 0 || !existsSync(join(path, COPY_MARK))) return;
+    if ((await mountPointsBelow(path)).length > 0 || !(await isPresent(join(path, COPY_MARK)))) return;
     for (const name of await readdir(path)) if (name !== COPY_MARK) await rm(join(path, name), { recursive: true });
     await rm(join(path, COPY_MARK));
   }

@@ -2,7 +2,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { devicesFileAdvice } from '../lvm/devices-file.js';
 import { runWithin } from '../programs/programs.js';
-import { existsSync, realpathSync } from '../../host/lanes/blocking.js';
+import { isPresent, realpath } from '../../host/lanes/files.js';
 
 /** A volume group as this host sees it. */
 export interface Group {
@@ -34,7 +34,10 @@ export async function listGroups(): Promise<Group[]> {
       name: row.vg_name,
       isShared: row.vg_attr[5] === 's',
       tags: row.vg_tags.split(','),
-      devices: [...(groups.get(row.vg_name)?.devices ?? []), ...(existsSync(row.pv_name) ? [realpathSync(row.pv_name)] : [])],
+      devices: [
+        ...(groups.get(row.vg_name)?.devices ?? []),
+        ...(row.pv_name.startsWith('/') && (await isPresent(row.pv_name)) ? [await realpath(row.pv_name)] : []),
+      ],
       totalBytes: Number(row.vg_size),
       freeBytes: Number(row.vg_free),
     });

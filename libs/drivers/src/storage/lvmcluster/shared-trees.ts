@@ -6,7 +6,7 @@ import { numberOf } from '../../host/disks/block-device.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { unlinkDevices } from '../block/device-links.js';
 import { emptyPlaces, TreesWithDisks } from '../block/disk-trees.js';
-import { makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
+import { hasPlace, isAtEither, makePlace, type Mountable, unmountPlace } from '../block/mounted-places.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import {
   disksOf,
@@ -24,8 +24,8 @@ import type { OwnVolume } from '../lvm/own-volumes.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
-import { existsSync, readdirSync } from '../../host/lanes/blocking.js';
-import { rename, rmdir } from '../../host/lanes/files.js';
+import { isPresent, readdir, rename, rmdir } from '../../host/lanes/files.js';
+import { matching } from '../trees/matching.js';
 import { RetainedDisks } from './retained-disks.js';
 import { holderTag, holderTagsOf, readGroup, readVolume, volumeAt, type VolumeParts } from './group-content.js';
 import { SharedDisks } from './shared-disks.js';
@@ -61,7 +61,7 @@ export class SharedTrees extends TreesWithDisks {
   /** Takes this member's volumes, lets go of those that have left it, and removes what a crash left. */
   async mount(): Promise<void> {
     await removeTree(join(this.pool.path, TRASH));
-    makeFolders(this.pool);
+    await makeFolders(this.pool);
     const { volumes, temporary } = await readGroup(this.pool);
     await this.claims.removeTemporary(temporary);
     const own = volumes.filter((parts) => this.isOwn(parts));
@@ -79,8 +79,11 @@ export class SharedTrees extends TreesWithDisks {
     const { volumes, temporary } = await readGroup(this.pool);
     await this.claims.removeTemporary(temporary);
     const used = volumes.filter((parts) => this.isOwn(parts) || this.isElsewhere(parts.volume));
-    const active = used.flatMap(({ all }) => all).filter((part) => this.isActive(part));
-    for (const place of diskPlacesOf(active)) unlinkDevices(place);
+    const active = await matching(
+      used.flatMap(({ all }) => all),
+      (part) => this.isActive(part),
+    );
+    for (const place of diskPlacesOf(active)) await unlinkDevices(place);
     await this.claims.release(active);
   }
 
@@ -91,7 +94,7 @@ export class SharedTrees extends TreesWithDisks {
   /** See `Trees.locate`. */
   locate(volume: VolumeRef): Promise<void> {
     return this.withLock(volume, async () => {
-      if (this.isHeld(volume) || !this.isStored(volume)) return;
+      if ((await this.isHeld(volume)) || !this.isStored(volume)) return;
       const found = await readVolume(this.pool, volume);
       // Snapshots alone belong to a volume that is being renamed.
       if (found !== undefined && found.current.length + found.former.length > 0) await this.take(found, HANDOVER_MS);
@@ -103,7 +106,7 @@ export class SharedTrees extends TreesWithDisks {
     for (const found of (await readGroup(this.pool)).volumes) {
       const { volume } = found;
       await this.withLock(volume, async () => {
-        if (this.isHeld(volume) || this.isStored(volume) || this.isElsewhere(volume)) return;
+        if ((await this.isHeld(volume)) || this.isStored(volume) || this.isElsewhere(volume)) return;
         await this.take(found, 0).catch(async (error: unknown) => {
           await this.leave(volume);
           throw error;
@@ -120,7 +123,7 @@ export class SharedTrees extends TreesWithDisks {
     const volume = volumeAt(this.pool, path);
     if (volume === undefined) return;
     await this.locate(volume);
-    if (this.isHeld(volume)) return super.activate(path);
+    if (await this.isHeld(volume)) return super.activate(path);
     throw this.isElsewhere(volume)
       ? conflict(`Volume "${volume.diskName}" is in use on a different cluster member`)
       : notFound(`Volume "${volume.diskName}" is not in volume group "${groupOf(this.pool)}"`);
@@ -129,7 +132,7 @@ export class SharedTrees extends TreesWithDisks {
   /** A volume that has come back in the meantime stays. */
   async deactivate(path: string): Promise<void> {
     const volume = volumeAt(this.pool, path);
-    if (volume !== undefined) await this.leaveIf(volume, () => !this.isStored(volume) && this.hasTraces(volume));
+    if (volume !== undefined) await this.leaveIf(volume, async () => (await this.hasTraces(volume)) && !this.isStored(volume));
   }
 
   /** See `Volumes.surrender`. */
@@ -142,7 +145,7 @@ export class SharedTrees extends TreesWithDisks {
     const volume = volumeAt(this.pool, path);
     if (volume === undefined || !this.isStored(volume)) return;
     await this.activate(path);
-    if (existsSync(this.placeOf(path))) await this.sharedDisks.share(this.placeOf(path));
+    if (await isPresent(this.placeOf(path))) await this.sharedDisks.share(this.placeOf(path));
     if (volume.type === 'virtual-machine') await this.sharedFiles.lendCopy(path);
   }
 
@@ -155,11 +158,11 @@ export class SharedTrees extends TreesWithDisks {
         this.held.delete(path);
         this.retained.add(volume);
       } else {
-        if (this.hasTraces(volume)) await this.leave(volume);
+        if (await this.hasTraces(volume)) await this.leave(volume);
         await this.sharedFiles.borrowCopy(path);
       }
       await this.sharedDisks.share(this.placeOf(path));
-      makePlace(path);
+      await makePlace(path);
       await this.sharedDisks.reach(this.placeOf(path));
     });
   }
@@ -169,7 +172,7 @@ export class SharedTrees extends TreesWithDisks {
     if (volume !== undefined) this.held.add(volumePath(this.pool, volume));
     const known = spec ?? storedAt(this.pool, to) ?? storedAt(this.pool, from);
     await super.move(from, to, spec);
-    if (known !== undefined && existsSync(this.placeOf(to))) await this.sharedDisks.configureDisk(this.placeOf(to), known);
+    if (known !== undefined && (await isPresent(this.placeOf(to)))) await this.sharedDisks.configureDisk(this.placeOf(to), known);
   }
 
   private async take(found: VolumeParts, patienceMs: number): Promise<void> {
@@ -179,8 +182,8 @@ export class SharedTrees extends TreesWithDisks {
       throw faultFrom(`Failed to take over volume "${volume.diskName}"`, error);
     });
     this.retained.delete(volume);
-    for (const part of all) makePlace(part.diskPlace ?? part.path);
-    for (const place of emptyPlaces(this.pool, diskPlacesOf(all)).keys()) makePlace(place);
+    for (const part of all) await makePlace(part.diskPlace ?? part.path);
+    for (const place of emptyPlaces(this.pool, diskPlacesOf(all)).keys()) await makePlace(place);
     this.held.add(path);
     if (current.length > 0) await this.reach(path).catch((error: unknown) => this.damaged.add(path, error));
   }
@@ -203,15 +206,16 @@ export class SharedTrees extends TreesWithDisks {
   /** A disk that a VM has open stays: it is borrowed, or the daemon is about to stop that VM and ask again. */
   private async leaveAllBut(own: readonly VolumeParts[], all: readonly VolumeParts[]): Promise<void> {
     const kept = new Set(own.map(({ volume }) => volumePath(this.pool, volume)));
-    const present = all.filter((parts) => this.hasTraces(parts.volume) || parts.all.some((part) => this.isActive(part)));
-    for (const { volume } of present.filter((parts) => this.isElsewhere(parts.volume)))
+    const hasActive = async (parts: VolumeParts): Promise<boolean> => (await matching(parts.all, (part) => this.isActive(part))).length > 0;
+    const elsewhere = all.filter((parts) => this.isElsewhere(parts.volume));
+    for (const { volume } of await matching(elsewhere, async (parts) => (await this.hasTraces(parts.volume)) || hasActive(parts)))
       await reporting(this.onProblem, `Failed to release volume "${volume.diskName}"`, async () => {
         if (!(await this.retained.isOpen(volume))) await this.leave(volume);
         else if (volume.type === 'custom') this.retained.add(volume);
         else kept.add(volumePath(this.pool, volume));
       });
     // A borrowed copy of a VM's files may have outlived the VM.
-    for (const diskName of readdirSync(join(this.pool.path, FOLDERS['virtual-machine']))) {
+    for (const diskName of await readdir(join(this.pool.path, FOLDERS['virtual-machine']))) {
       const path = volumePath(this.pool, { type: 'virtual-machine', diskName });
       if (!kept.has(path)) await this.sharedFiles.removeCopy(path);
     }
@@ -251,19 +255,22 @@ export class SharedTrees extends TreesWithDisks {
     return this.isStored(volume) || (holderTagsOf(all).includes(holderTag(this.pool)) && !this.isElsewhere(volume));
   }
 
-  private isHeld(volume: VolumeRef): boolean {
-    return this.held.has(volumePath(this.pool, volume)) && this.contentPaths(volume).some((path) => existsSync(path));
+  private async isHeld(volume: VolumeRef): Promise<boolean> {
+    const path = volumePath(this.pool, volume);
+    return this.held.has(path) && isAtEither(path, formerPath(this.pool.path, volume));
   }
 
   /** Whether the volume has a directory or an active logical volume on this member. */
-  private hasTraces(volume: VolumeRef): boolean {
+  private async hasTraces(volume: VolumeRef): Promise<boolean> {
     if (this.leaving.has(volumePath(this.pool, volume))) return true;
-    return this.contentPaths(volume).some(
-      (path) => existsSync(path) || isActive(deviceOf(this.pool, path)) || isActive(deviceOf(disksOf(this.pool), this.placeOf(path))),
-    );
+    for (const path of this.contentPaths(volume)) {
+      if ((await hasPlace(path)) || (await isActive(deviceOf(this.pool, path)))) return true;
+      if (await isActive(deviceOf(disksOf(this.pool), this.placeOf(path)))) return true;
+    }
+    return false;
   }
 
-  private isActive({ name }: OwnVolume): boolean {
+  private isActive({ name }: OwnVolume): Promise<boolean> {
     return isActive(join('/dev', groupOf(this.pool), name));
   }
 
@@ -273,7 +280,10 @@ export class SharedTrees extends TreesWithDisks {
 
   private mountable(path: string): Mountable | undefined {
     if (inSnapshots(this.pool, path)) return undefined;
-    return { isMountedAs: ({ device }) => device === numberOf(deviceOf(this.pool, path)), mount: () => this.sharedFiles.reach(path) };
+    return {
+      isMountedAs: async ({ device }) => device === (await numberOf(deviceOf(this.pool, path))),
+      mount: () => this.sharedFiles.reach(path),
+    };
   }
 }
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
-import { readRecord, writeRecord } from '../../host/files/record-file.js';
+import { readPoolRecord, writeRecord } from '../../host/files/record-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { HOLDS } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
@@ -58,7 +58,7 @@ export class DoubtfulRenames {
   async recover(onProblem: OnProblem): Promise<boolean> {
     const files = (await readdir(this.directory)).filter((name) => name.endsWith(SUFFIX)).map((name) => join(this.directory, name));
     for (const file of files) {
-      const rename = await readRecord<Rename>(file);
+      const rename = await readPoolRecord<Rename>(file);
       if (rename === undefined) await rm(file);
       else this.open.set(file, rename);
     }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { atOnce } from '@incus/base/at-once.js';
 import { conflict, Fault } from '@incus/base/fault.js';
-import { readRecord, writeRecord } from '../../host/files/record-file.js';
+import { readPoolRecord, writeRecord } from '../../host/files/record-file.js';
 import type { FormerHolder, PoolSpec } from '../contract/specs.js';
 import { HOLDS, makeFolder } from '../layout/volume-layout.js';
 import { type OnProblem, reporting, runWithin } from '../programs/programs.js';
@@ -84,11 +84,11 @@ export class HeldImages {
 
   /** Reads the records, and lets go of what a crash or a reboot has ended. */
   async load(): Promise<void> {
-    makeFolder(this.directory, 0o700);
+    await makeFolder(this.directory, 0o700);
     const files = (await readdir(this.directory)).filter((name) => name.endsWith('.json')).map((name) => join(this.directory, name));
     await atOnce(files, LANES, async (file) => {
       const recover = (work: () => Promise<void>) => reporting(this.onProblem, `Failed to recover the mapping recorded in "${file}"`, work);
-      const { image, mapping, mayHaveLock = false, isBorrowed = false } = (await readRecord<JournalRecord>(file)) ?? { image: '' };
+      const { image, mapping, mayHaveLock = false, isBorrowed = false } = (await readPoolRecord<JournalRecord>(file)) ?? { image: '' };
       if (mapping === undefined)
         return recover(async () => {
           if (image !== '') await unmap(this.osd, this.osd.spec(image));

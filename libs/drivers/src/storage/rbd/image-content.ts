@@ -17,15 +17,15 @@ export class ImageContent {
 
   async resize(image: string, bytes: number): Promise<void> {
     const device = this.held.deviceOf(image);
-    if (bytesOf(device) === bytes) return;
+    if ((await bytesOf(device)) === bytes) return;
     await this.osd.resize(image, bytes);
     // `rbd` returns when the kernel has acknowledged the change.
-    if (bytesOf(device) !== bytes) throw new Fault('internal', `The kernel has not noticed the new size of RBD image "${image}"`);
+    if ((await bytesOf(device)) !== bytes) throw new Fault('internal', `The kernel has not noticed the new size of RBD image "${image}"`);
   }
 
   /** Gives the image the size of its device again: the kernel does not notice a resize whose command was killed. */
   async confirmSize(image: string): Promise<void> {
-    const bytes = bytesOf(this.held.deviceOf(image));
+    const bytes = await bytesOf(this.held.deviceOf(image));
     if (((await this.osd.info(image))?.size ?? 0) < bytes) await this.osd.resize(image, bytes);
   }
 
@@ -39,7 +39,7 @@ export class ImageContent {
     // A failed unmap may have left the mapping of an earlier snapshot with this name.
     await this.held.release(source);
     try {
-      const isSameSize = bytesOf(await this.held.map(source)) === bytesOf(this.held.deviceOf(image));
+      const isSameSize = (await bytesOf(await this.held.map(source))) === (await bytesOf(this.held.deviceOf(image)));
       const extents = isSameSize ? await changed() : undefined;
       await (extents === undefined ? this.overwrite(image, source) : this.copyDifferences(source, image, extents));
     } finally {
@@ -50,7 +50,7 @@ export class ImageContent {
   /** Takes as long as reading the data of both. @param source Is mapped. */
   async overwrite(image: string, source: string): Promise<void> {
     await this.requireUnused(image);
-    await this.resize(image, bytesOf(this.held.deviceOf(source)));
+    await this.resize(image, await bytesOf(this.held.deviceOf(source)));
     await this.copyDifferences(source, image, (await Promise.all([this.osd.extents(image), this.osd.extents(source)])).flat());
   }
 

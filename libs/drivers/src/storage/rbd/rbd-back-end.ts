@@ -17,7 +17,7 @@ import type { ImageVariant } from '../trees/image-cache.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { ForeignObject } from '../trees/trees.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 import { checkFormat, FORMAT_KEYS, tryFormat } from './image-format.js';
 import { LOCK_OBJECTS } from './image-locks.js';
 import { OsdPool } from './osd-pool.js';
@@ -71,7 +71,7 @@ export class RbdBackEnd implements TreeBackEnd {
       throw invalid(`${what} seems to be in use by another Incus instance. Use 'ceph.osd.force_reuse=true' to force`);
     }
     await checkFormat(pool);
-    recordUse(pool);
+    await recordUse(pool);
     if (images === undefined) {
       await osd.client.ok('ceph', ['osd', 'pool', 'create', osd.name, pool.config['ceph.osd.pg_num'] ?? '32']);
       undo.add('remove the OSD pool', async () => void (await this.removeOsdPool(osd)));
@@ -100,13 +100,13 @@ export class RbdBackEnd implements TreeBackEnd {
   async mount(pool: PoolSpec, onProblem: OnProblem): Promise<MountedTrees> {
     const trees = RbdTrees.of(pool, this.copier, onProblem);
     await trees.mount();
-    recordUse(pool);
+    await recordUse(pool);
     await reporting(onProblem, `Failed to prepare pool "${pool.name}" for deletions while it is full`, () => trees.parts.osd.makeTrash());
     return { trees, limits: trees, trash: trees.parts.zombies };
   }
 
   async unmount(pool: PoolSpec): Promise<void> {
-    if (existsSync(join(pool.path, HOLDS))) await RbdTrees.of(pool, this.copier, this.onProblem).unmount();
+    if (await isPresent(join(pool.path, HOLDS))) await RbdTrees.of(pool, this.copier, this.onProblem).unmount();
   }
 
   resources(pool: PoolSpec): Promise<PoolResources> {
@@ -140,7 +140,7 @@ export class RbdBackEnd implements TreeBackEnd {
   }
 
   async isMade(pool: PoolSpec): Promise<boolean> {
-    return wasUsed(pool) && (await new OsdPool(pool).list())?.includes(placeholderOf(pool)) === true;
+    return (await wasUsed(pool)) && (await new OsdPool(pool).list())?.includes(placeholderOf(pool)) === true;
   }
 
   /** Volumes that the database does not know. With `ceph.osd.force_reuse` they are those of the other server. */
@@ -162,7 +162,7 @@ export class RbdBackEnd implements TreeBackEnd {
 
   /** It holds only mount points and records, and nothing is mounted any more. */
   async removeFolder(path: string): Promise<void> {
-    if (existsSync(path)) await removeTree(path);
+    if (await isPresent(path)) await removeTree(path);
   }
 
   async remove(pool: PoolSpec): Promise<void> {

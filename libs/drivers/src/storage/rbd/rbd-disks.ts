@@ -7,7 +7,7 @@ import type { DiskTrees } from '../block/disk-trees.js';
 import { makePlace } from '../block/mounted-places.js';
 import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
 import { stagingPath } from '../layout/volume-layout.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 import { merged } from './image-content.js';
 import type { Extent } from './osd-pool.js';
 import { RbdImages } from './rbd-images.js';
@@ -25,7 +25,7 @@ export class RbdDisks extends RbdImages implements DiskTrees {
 
   async resize(path: string, bytes: number): Promise<void> {
     const whole = Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES;
-    if (existsSync(path)) await this.parts.content.resize(this.placeAt(path).image, whole);
+    if (await isPresent(path)) await this.parts.content.resize(this.placeAt(path).image, whole);
     else await this.attach(await this.allocate(path, whole), path);
   }
 
@@ -59,7 +59,7 @@ export class RbdDisks extends RbdImages implements DiskTrees {
     const changed = sizeOf(earlier) === sizeOf(now) ? rangesOf(await osd.extents(`${image}@${now}`, earlier)) : undefined;
     const [clone, release] = [this.placeAt(view).image, (): Promise<void> => this.discard(view)];
     try {
-      makePlace(view);
+      await makePlace(view);
       await osd.protect(`${image}@${now}`);
       await osd.clone(`${image}@${now}`, clone);
       return { device: await held.map(clone), changed, data: async () => rangesOf(await osd.extents(clone)), release };
@@ -73,14 +73,12 @@ export class RbdDisks extends RbdImages implements DiskTrees {
   readonly makeApart = onlyOfFiles;
   readonly copy = onlyOfFiles;
 
-  protected attach(device: string, path: string): Promise<void> {
-    if (!isLinked(path)) linkDevice(path, device);
-    return Promise.resolve();
+  protected async attach(device: string, path: string): Promise<void> {
+    if (!(await isLinked(path))) await linkDevice(path, device);
   }
 
-  protected detach(path: string): Promise<void> {
-    unlinkDevices(path);
-    return Promise.resolve();
+  protected async detach(path: string): Promise<void> {
+    await unlinkDevices(path);
   }
 
   /** `TreesWithDisks` has flushed it. */

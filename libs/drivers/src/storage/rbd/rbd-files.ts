@@ -1,10 +1,10 @@
-import { join } from 'node:path';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { bytesOf, numberOf } from '../../host/disks/block-device.js';
 import type { MountEntry } from '../../host/disks/mount.js';
 import { SharedLock } from '../../host/shared-lock.js';
 import {
+  clearRoot,
   copyImage,
   createOptionsOf,
   deviceBytesOf,
@@ -27,7 +27,8 @@ import { runOk } from '../programs/programs.js';
 import type { TreeLimits } from '../trees/back-end.js';
 import type { Copier } from '../trees/tree-copy.js';
 import type { FileTrees } from '../trees/trees.js';
-import { chmod, chown, rm } from '../../host/lanes/files.js';
+import { chown } from '../../host/lanes/files.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 import { RbdImages, type RbdParts } from './rbd-images.js';
 
 const STEP_BYTES = 8192;
@@ -49,8 +50,7 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
     const device = await this.allocate(path, this.bytesFor(parseByteSize(volume?.config['size'] ?? ''), volume));
     await format(device, fileSystemOf(this.pool, volume), true, createOptionsOf(this.pool, volume));
     await this.attach(device, path, volume);
-    await rm(join(path, 'lost+found'), { recursive: true, force: true });
-    await chmod(path, 0o700);
+    await clearRoot(path);
   }
 
   makeApart(path: string, volume?: VolumeSpec): Promise<void> {
@@ -89,7 +89,7 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
     const [view, { signal }] = [stagingPath(this.pool.path, 'view'), new AbortController()];
     try {
       await this.cloneBriefly(path, view, signal);
-      makePlace(path);
+      await makePlace(path);
       await runOk(['cp', '--archive', '--sparse=always', '--no-target-directory', '--', view, path]);
     } finally {
       await this.discard(view);
@@ -105,7 +105,7 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
     if (bytes === undefined) return;
     const [device, wanted] = [this.deviceOf(path), this.bytesFor(bytes, volume)];
     const { kind, image } = this.placeAt(path);
-    if (kind !== 'staged' && wanted === bytesOf(device)) await this.parts.content.confirmSize(image);
+    if (kind !== 'staged' && wanted === (await bytesOf(device))) await this.parts.content.confirmSize(image);
     try {
       await resizeFileSystem(device, path, wanted, () => this.parts.content.resize(image, wanted));
     } finally {
@@ -114,11 +114,11 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
   }
 
   limitOf(path: string): Promise<number | undefined> {
-    return Promise.resolve(bytesOf(this.deviceOf(path)));
+    return bytesOf(this.deviceOf(path));
   }
 
-  isMountedAs(path: string, { device }: MountEntry): boolean {
-    return device === numberOf(this.deviceOf(path));
+  async isMountedAs(path: string, { device }: MountEntry): Promise<boolean> {
+    return device === (await numberOf(this.deviceOf(path)));
   }
 
   /** What the file system uses. The kernel knows that without asking Ceph. */
@@ -131,13 +131,16 @@ export class RbdFiles extends RbdImages implements FileTrees, TreeLimits {
     if (this.optionsOf(storedAt(this.pool, path)).split(',').includes('ro') || !(await isMountPoint(path))) return false;
     return chown(path, -1, -1).then(
       () => false,
-      (error: NodeJS.ErrnoException) => ['EROFS', 'EIO'].includes(error.code ?? ''),
+      (error: NodeJS.ErrnoException) => {
+        if (isLaneFault(error)) throw error;
+        return ['EROFS', 'EIO'].includes(error.code ?? '');
+      },
     );
   }
 
   protected async attach(device: string, path: string, volume: VolumeSpec | undefined): Promise<void> {
     if (await isMountPoint(path)) return;
-    makePlace(path);
+    await makePlace(path);
     const { kind } = this.placeAt(path);
     await mountDevice(device, path, this.optionsOf(volume) + (kind === 'snapshot' || kind === 'image' ? ',ro' : ''));
   }

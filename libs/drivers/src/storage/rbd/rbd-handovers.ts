@@ -2,7 +2,8 @@ import type { Handover, Receipt } from '../contract/handover.js';
 import type { VolumeRef } from '../contract/specs.js';
 import { snapshotsPath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
-import { existsSync, readdirSync } from '../../host/lanes/blocking.js';
+import { readdir } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import type { HeldImages } from './held-images.js';
 import { SNAPSHOT } from './rbd-names.js';
 import type { KnownSnapshots, RbdVolumes } from './rbd-volumes.js';
@@ -29,12 +30,13 @@ export class RbdHandovers {
       void reporting(this.onProblem, `Failed to ${what} volume "${volume.diskName}"`, () => this.volumes.withLock(volume, work));
     inBackground('prepare the move of', async () => {
       if (this.volumes.ownerOf(volume) !== 'other') return void (await this.volumes.isHere(volume));
-      if (this.volumes.hasTraces(volume)) return;
+      if (await this.volumes.hasTraces(volume)) return;
       this.arrivals.set(keyOf(volume), arrival);
       for (const { image } of this.volumes.possibleParts(volume)) await this.held.map(image);
     });
     return {
-      receipt: () => this.receiptOf(volume),
+      // Under the lock, so that no release removes the directories while they are read.
+      receipt: () => this.volumes.withLock(volume, () => this.receiptOf(volume)),
       accept: (receipt) => void (arrival.receipt = receipt),
       end: () => {
         arrival.receipt = undefined;
@@ -65,11 +67,13 @@ export class RbdHandovers {
     this.arrivals.delete(keyOf(volume));
   }
 
-  private receiptOf(volume: VolumeRef): Receipt | undefined {
-    if (!this.volumes.isSettled(volume)) return undefined;
-    return this.volumes.possibleParts(volume).map(({ trees, image }) => {
-      const directory = snapshotsPath(trees.pool, volume);
-      return { id: this.held.idOf(image), snapshots: existsSync(directory) ? readdirSync(directory).map((name) => SNAPSHOT + name) : [] };
-    });
+  private async receiptOf(volume: VolumeRef): Promise<Receipt | undefined> {
+    if (!(await this.volumes.isSettled(volume))) return undefined;
+    const receipt: Receipt = [];
+    for (const { trees, image } of this.volumes.possibleParts(volume)) {
+      const names = (await ifPresent(readdir(snapshotsPath(trees.pool, volume)))) ?? [];
+      receipt.push({ id: this.held.idOf(image), snapshots: names.map((name) => SNAPSHOT + name) });
+    }
+    return receipt;
   }
 }

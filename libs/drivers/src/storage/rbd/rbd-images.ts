@@ -1,14 +1,14 @@
 import { basename, dirname, join } from 'node:path';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
-import { dropMountCopies, makePlace } from '../block/mounted-places.js';
+import { dropMountCopies, hasPlace, makePlace } from '../block/mounted-places.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
 import { FORMER, type PlacedPool, sourcePath, stagingPath, storedAt } from '../layout/volume-layout.js';
 import { commandLine } from '../trees/foreign-objects.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { ForeignObject, ForeignSearch } from '../trees/trees.js';
-import { existsSync, readdirSync, renameSync, rmdirSync } from '../../host/lanes/blocking.js';
-import { readdir, rename, rm } from '../../host/lanes/files.js';
+import { isPresent, readdir, rename, rm, rmdir } from '../../host/lanes/files.js';
+import { change, completeStep } from '../../host/lanes/steps.js';
 import type { HeldImages } from './held-images.js';
 import type { ImageContent } from './image-content.js';
 import type { OsdPool } from './osd-pool.js';
@@ -65,7 +65,7 @@ export abstract class RbdImages {
     const { kind, image } = this.placeAt(path);
     if (kind === 'former') return;
     if (kind === 'volume' || kind === 'staged') return this.attach(this.parts.held.deviceOf(image), path, volume);
-    if (!existsSync(path)) throw new Fault('not-found', 'Snapshot not found');
+    if (!(await hasPlace(path))) throw new Fault('not-found', 'Snapshot not found');
     const opening = this.views.get(path) ?? this.openView(path, volume);
     this.views.set(path, opening);
     await opening.catch((error: unknown) => {
@@ -88,7 +88,8 @@ export abstract class RbdImages {
   /** After {@link hide}. A live migration leaves a copy of the VM's files below the mount, and only an empty directory can be replaced. */
   async dropMountCopies(path: string): Promise<void> {
     const { kind, image, volume } = this.placeAt(path);
-    const mayHaveCopy = kind === 'volume' && volume?.type === 'virtual-machine' && this.parts.held.isLocked(image) && existsSync(path);
+    const mayHaveCopy =
+      kind === 'volume' && volume?.type === 'virtual-machine' && this.parts.held.isLocked(image) && (await hasPlace(path));
     for (const name of mayHaveCopy ? await readdir(path) : []) {
       // Rename before deleting: if the volume is mounted again, the rename fails with EXDEV and its files are safe.
       const aside = stagingPath(this.pool.path, 'place');
@@ -134,7 +135,7 @@ export abstract class RbdImages {
     if (this.placeAt(sourcePath(source)).image !== image) return false;
     await this.flush(sourcePath(source));
     await this.parts.held.nameSnapshot(image, { to: snapshot });
-    makePlace(path);
+    await makePlace(path);
     return true;
   }
 
@@ -183,10 +184,10 @@ export abstract class RbdImages {
     else if (source.kind === 'former') await this.goBack(source.image, MARKS.undo);
     else if (target.kind === 'former') await this.orReach(from, () => this.setMark(from, MARKS.undo));
     else if (target.kind === 'snapshot') return this.becomeSnapshot(from, to);
-    else if (target.kind === 'volume' && existsSync(this.formerOf(to))) return this.replace(from, to, volume);
+    else if (target.kind === 'volume' && (await isPresent(this.formerOf(to)))) return this.replace(from, to, volume);
     else if (source.kind !== 'snapshots') await this.orReach(from, () => this.rename(source, target, to));
-    makePlace(dirname(to));
-    renameSync(from, to);
+    await makePlace(dirname(to));
+    await completeStep(change.rename(from, to));
     if (target.kind === 'volume') await this.reach(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
   }
 
@@ -205,10 +206,10 @@ export abstract class RbdImages {
   }
 
   async discard(path: string): Promise<void> {
-    if (!existsSync(path)) return;
+    if (!(await hasPlace(path))) return;
     const { osd, held, zombies } = this.parts;
     const { kind, image, snapshot } = this.placeAt(path);
-    const isReplaced = kind === 'volume' && existsSync(this.formerOf(path));
+    const isReplaced = kind === 'volume' && (await isPresent(this.formerOf(path)));
     if (kind === 'volume' && !held.isLocked(image)) throw new Fault('conflict', `This server does not hold RBD image "${image}"`);
     await held.renames.undo(image);
     // In a full pool the unmount, the unmap and the rename all wait for room, so the data has to go first.
@@ -222,7 +223,7 @@ export abstract class RbdImages {
     else if (isReplaced) await this.changeMarks(image, osd.renameSnapshot(image, MARKS.former, MARKS.undo));
     else if (isRemoved) await held.release(image);
     else await this.orReach(path, () => held.releaseForGood(image, () => zombies.retireImage(image)));
-    if (readdirSync(path).length === 0) rmdirSync(path);
+    if ((await readdir(path)).length === 0) await rmdir(path);
     else await removeTree(path);
   }
 
@@ -231,7 +232,7 @@ export abstract class RbdImages {
     const found: ForeignObject[] = [];
     for (const path of restored !== undefined || setsAside === true ? [] : paths) {
       const { kind, image } = this.placeAt(path);
-      const snapshots = kind === 'volume' && existsSync(path) ? await this.parts.osd.snapshots(image) : [];
+      const snapshots = kind === 'volume' && (await hasPlace(path)) ? await this.parts.osd.snapshots(image) : [];
       for (const { name } of snapshots ?? []) if (!isOwnSnapshot(name)) found.push(this.foreignSnapshot(image, name));
     }
     return found;
@@ -247,7 +248,7 @@ export abstract class RbdImages {
   /** Creates and maps a staged image. Its directory comes first: by that the next start finds it. @returns the device */
   protected async allocate(path: string, bytes: number): Promise<string> {
     const { image } = this.placeAt(path);
-    makePlace(path);
+    await makePlace(path);
     await this.parts.osd.create(image, bytes);
     return this.parts.held.map(image);
   }
@@ -269,7 +270,7 @@ export abstract class RbdImages {
     const clone = (parent: string): Promise<void> =>
       osd.clone(parent, this.placeAt(path).image).then(() => then?.(parent.slice(image.length + 1)));
     const protectAndClone = (parent: string): Promise<void> => osd.protect(parent).then(() => clone(parent));
-    makePlace(path);
+    await makePlace(path);
     if (kind === 'image') return clone(`${image}@${snapshot}`);
     if (kind === 'snapshot') return protectAndClone(`${image}@${snapshot}`);
     if (isUnpackedImage(kind, from)) return this.sealImage(from).then(() => clone(`${image}@${READONLY}`));
@@ -316,7 +317,7 @@ export abstract class RbdImages {
     await this.hide(from);
     await this.parts.held.release(image);
     await this.parts.osd.tryRename(image, this.placeAt(to).image);
-    makePlace(to);
+    await makePlace(to);
     await this.discard(from);
   }
 
@@ -324,11 +325,11 @@ export abstract class RbdImages {
   private async rename(source: Place, target: Place, to: string): Promise<void> {
     const { held } = this.parts;
     if (target.kind === 'volume') await held.lock(source.image);
-    makePlace(to);
+    await makePlace(to);
     try {
       await held.rename(source.image, target.image);
     } catch (error) {
-      rmdirSync(to);
+      await completeStep(change.rmdir(to));
       throw error;
     }
   }
@@ -358,7 +359,7 @@ export abstract class RbdImages {
     const { image } = this.placeAt(path);
     await this.prepareClone(this.parts.held.deviceOf(image));
     await this.changeMarks(image, this.parts.osd.renameSnapshot(image, MARKS.undo, MARKS.former));
-    makePlace(path);
+    await makePlace(path);
     await this.reach(path, volume ?? storedAt(this.pool, path));
   }
 
@@ -371,7 +372,7 @@ export abstract class RbdImages {
     try {
       await this.parts.content.overwrite(image, this.placeAt(staged).image);
       await this.parts.held.nameSnapshot(image, { to: snapshot });
-      makePlace(to);
+      await makePlace(to);
     } finally {
       // Without its lock, the volume's next use finds the mark and tries again.
       await this.goBack(image, MARKS.head).catch(async (error: unknown) => {

@@ -11,7 +11,9 @@ import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { disksOf, FOLDERS, makeFolders, snapshotPath, STAGING, volumePath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import type { Copier } from '../trees/tree-copy.js';
-import { existsSync, readdirSync, rmdirSync } from '../../host/lanes/blocking.js';
+import { isPresent, readdir, rmdir } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
+import { matching } from '../trees/matching.js';
 import { HeldImages, LANES } from './held-images.js';
 import { ImageContent } from './image-content.js';
 import { OsdPool } from './osd-pool.js';
@@ -56,7 +58,7 @@ export class RbdTrees extends TreesWithDisks {
   async mount(): Promise<void> {
     const { held } = this.parts;
     let images = await this.images();
-    makeFolders(this.pool);
+    await makeFolders(this.pool);
     await this.unmountAllBut((volume) => this.volumes.ownerOf(volume) !== 'other');
     await held.load();
     if (await held.renames.recover(this.onProblem)) images = await this.images();
@@ -86,7 +88,7 @@ export class RbdTrees extends TreesWithDisks {
       if (await this.volumes.isHere(volume)) return;
       const known = this.handovers.use(volume);
       // The lock may have been broken, and then the mapping is useless.
-      if (known === undefined && this.volumes.hasTraces(volume) && !this.volumes.isBorrowed(volume)) await this.leave(volume);
+      if (known === undefined && (await this.volumes.hasTraces(volume)) && !this.volumes.isBorrowed(volume)) await this.leave(volume);
       const stored = this.pool.storedVolume?.(volume);
       if (stored === undefined) return;
       await this.take(stored, known === undefined ? await this.sharedImages() : new Set(known.keys()), HANDOVER_MS, known);
@@ -105,7 +107,7 @@ export class RbdTrees extends TreesWithDisks {
     await this.volumes.withLock(volume, async () => {
       if (this.volumes.ownerOf(volume) === 'this') return;
       if (volume.type !== 'custom' || !this.volumes.isBorrowed(volume)) await this.leave(volume);
-      if (volume.type === 'custom') makePlace(path);
+      if (volume.type === 'custom') await makePlace(path);
       else await this.rbdFiles.copyBorrowed(path);
       await this.parts.held.borrow(this.rbdDisks.placeAt(place).image);
       await this.rbdDisks.reach(place);
@@ -125,11 +127,11 @@ export class RbdTrees extends TreesWithDisks {
   /** See `Trees.findUnknown`. */
   async findUnknown(): Promise<void> {
     const images = await this.images();
-    const unknown = this.candidates(images).filter((volume) => this.volumes.ownerOf(volume) === undefined);
+    const unknown = (await this.candidates(images)).filter((volume) => this.volumes.ownerOf(volume) === undefined);
     await atOnce(unknown, LANES, (volume) =>
       this.volumes.withLock(volume, async () => {
         if (await this.volumes.isHere(volume)) return;
-        if (!this.volumes.hasTraces(volume)) await this.volumes.requireUnwatched(volume, images);
+        if (!(await this.volumes.hasTraces(volume))) await this.volumes.requireUnwatched(volume, images);
         await this.take(volume, images, 0);
       }),
     );
@@ -147,10 +149,10 @@ export class RbdTrees extends TreesWithDisks {
   }
 
   /** See `Trees.showSnapshots`. */
-  showSnapshots(volume: VolumeRef, snapshots: readonly string[]): void {
-    const hasDisk = existsSync(this.placeOf(volumePath(this.pool, volume)));
+  async showSnapshots(volume: VolumeRef, snapshots: readonly string[]): Promise<void> {
+    const hasDisk = await isPresent(this.placeOf(volumePath(this.pool, volume)));
     for (const pool of hasDisk ? [disksOf(this.pool), this.pool] : [this.pool])
-      for (const snapshot of snapshots) makePlace(snapshotPath(pool, { ...volume, snapshot }));
+      for (const snapshot of snapshots) await makePlace(snapshotPath(pool, { ...volume, snapshot }));
   }
 
   /** See `Trees.isBroken`. */
@@ -180,14 +182,14 @@ export class RbdTrees extends TreesWithDisks {
   async findImage(path: string): Promise<boolean> {
     const images = await this.images();
     for (const [trees, place] of [[this.rbdFiles, path] as const, [this.rbdDisks, this.placeOf(path)] as const]) {
-      if (images.has(trees.placeAt(place).image)) makePlace(place);
-      else if (existsSync(place)) rmdirSync(place);
+      if (images.has(trees.placeAt(place).image)) await makePlace(place);
+      else await ifPresent(rmdir(place));
     }
-    return existsSync(path);
+    return isPresent(path);
   }
 
-  /** Always an RBD image. Looking for a file in the volume would block the daemon while Ceph is silent. */
-  override disk(path: string): VolumeDisk {
+  /** Always an RBD image. Looking for a file in the volume would wait while Ceph is silent. */
+  override async disk(path: string): Promise<VolumeDisk> {
     return diskAt(this.rbdDisks, this.placeOf(path), this.planned.get(path));
   }
 
@@ -195,7 +197,7 @@ export class RbdTrees extends TreesWithDisks {
     const { kind, volume } = this.rbdFiles.placeAt(path);
     if (volume === undefined) return;
     await this.locate(volume);
-    if (!existsSync(volumePath(this.pool, volume)) || this.volumes.isBorrowed(volume))
+    if (!(await isPresent(volumePath(this.pool, volume))) || this.volumes.isBorrowed(volume))
       throw this.volumes.ownerOf(volume) === 'other'
         ? conflict(`Volume "${volume.diskName}" is in use on a different cluster member`)
         : notFound(`Volume "${volume.diskName}" is not in OSD pool "${this.parts.osd.name}"`);
@@ -206,7 +208,7 @@ export class RbdTrees extends TreesWithDisks {
   /** A volume that has come back in the meantime stays. */
   async deactivate(path: string): Promise<void> {
     const { volume } = this.rbdFiles.placeAt(path);
-    if (volume === undefined || !this.volumes.hasTraces(volume)) return;
+    if (volume === undefined || !(await this.volumes.hasTraces(volume))) return;
     await this.volumes.withLock(volume, async () => {
       if (this.volumes.ownerOf(volume) !== 'this') await this.leave(volume);
     });
@@ -216,7 +218,7 @@ export class RbdTrees extends TreesWithDisks {
     const { kind, volume } = this.rbdFiles.placeAt(to);
     if (kind === 'image') {
       // Without a record: a disk that has this name is complete, and other members may be using it.
-      if (existsSync(this.placeOf(from))) await this.rbdDisks.move(this.placeOf(from), this.placeOf(to));
+      if (await isPresent(this.placeOf(from))) await this.rbdDisks.move(this.placeOf(from), this.placeOf(to));
       return this.rbdFiles.move(from, to);
     }
     await this.orTakeAgain(to, () => super.move(from, to, spec));
@@ -225,18 +227,18 @@ export class RbdTrees extends TreesWithDisks {
 
   /** See `Trees.rollBack`. */
   async rollBack(snapshot: string, path: string): Promise<void> {
-    const hasDisk = existsSync(this.placeOf(snapshot));
+    const hasDisk = await isPresent(this.placeOf(snapshot));
     await this.orTakeAgain(path, async () => {
       if (hasDisk) await this.rbdDisks.rollBack(this.placeOf(snapshot), this.placeOf(path));
-      if (hasDisk && this.rbdFiles.placeAt(path).volume?.type === 'custom') makePlace(path);
+      if (hasDisk && this.rbdFiles.placeAt(path).volume?.type === 'custom') await makePlace(path);
       else await this.rbdFiles.rollBack(snapshot, path);
     });
   }
 
   /** Only a rename can be taken back by the opposite move. A restore changes the volume's own image, whose marks lead back. */
-  protected override stepOf(from: string, to: string): Step | undefined {
+  protected override async stepOf(from: string, to: string): Promise<Step | undefined> {
     const [source, target] = [this.rbdFiles.placeAt(from).kind, this.rbdFiles.placeAt(to).kind];
-    if (target === 'former' || (target === 'volume' && existsSync(this.rbdFiles.formerOf(to)))) return undefined;
+    if (target === 'former' || (target === 'volume' && (await isPresent(this.rbdFiles.formerOf(to))))) return undefined;
     return source === 'staged' && target === 'snapshot' ? { to } : { from, to };
   }
 
@@ -256,7 +258,7 @@ export class RbdTrees extends TreesWithDisks {
       await step();
     } catch (error) {
       const { volume } = this.rbdFiles.placeAt(path);
-      if (volume !== undefined) this.volumes.doubtRestore(volume);
+      if (volume !== undefined) await this.volumes.doubtRestore(volume);
       throw error;
     }
   }
@@ -272,26 +274,31 @@ export class RbdTrees extends TreesWithDisks {
   }
 
   /** Each volume in Ceph once. The database or the local directories decide about a name that may be a disk or files. */
-  private candidates(images: ReadonlySet<string>): VolumeRef[] {
-    const isKnown = (volume: VolumeRef): boolean => {
+  private async candidates(images: ReadonlySet<string>): Promise<VolumeRef[]> {
+    const isKnown = async (volume: VolumeRef): Promise<boolean> => {
       const stored = this.pool.storedVolume?.(volume);
       if (stored !== undefined) return (stored.content ?? 'filesystem') === volume.content;
-      const hasDisk = existsSync(volumePath(disksOf(this.pool), volume));
+      const hasDisk = await isPresent(volumePath(disksOf(this.pool), volume));
       return (
-        this.volumes.ownerOf(volume) === 'other' || (volume.content === 'filesystem' ? !hasDisk && this.volumes.hasTraces(volume) : hasDisk)
+        this.volumes.ownerOf(volume) === 'other' ||
+        (volume.content === 'filesystem' ? !hasDisk && (await this.volumes.hasTraces(volume)) : hasDisk)
       );
     };
-    const volumes = [...images].flatMap((image) => {
+    const volumes: VolumeRef[] = [];
+    for (const image of images) {
       const possible = volumesOfImage(image).filter(({ type }) => type !== 'image');
-      return (possible.length > 1 ? possible.find(isKnown) : undefined) ?? possible.slice(0, 1);
-    });
+      const known = possible.length > 1 ? await matching(possible, isKnown) : [];
+      const volume = known[0] ?? possible[0];
+      if (volume !== undefined) volumes.push(volume);
+    }
     return [...new Map(volumes.map((volume) => [volumePath(this.pool, volume), volume])).values()];
   }
 
   /** This member's volumes, and those that it was creating. One that cannot be taken is tried again by its next use. */
   private async takeAll(images: ReadonlySet<string>): Promise<HeldPart[]> {
-    const own = this.candidates(images).filter(
-      (volume) => (this.volumes.ownerOf(volume) ?? (this.volumes.hasTraces(volume) && 'this')) === 'this',
+    const own = await matching(
+      await this.candidates(images),
+      async (volume) => (this.volumes.ownerOf(volume) ?? ((await this.volumes.hasTraces(volume)) && 'this')) === 'this',
     );
     const taken: HeldPart[] = [];
     await atOnce(own, LANES, (volume) =>
@@ -327,7 +334,7 @@ export class RbdTrees extends TreesWithDisks {
       throw faultFrom(`Failed to take over volume "${volume.diskName}"`, error);
     });
     const disks = taken.filter(({ trees }) => trees === this.rbdDisks).flatMap((part) => [part.path, ...part.others]);
-    for (const place of emptyPlaces(this.pool, disks).keys()) makePlace(place);
+    for (const place of emptyPlaces(this.pool, disks).keys()) await makePlace(place);
     if (taken.length > 0) await this.reach(path).catch((error: unknown) => this.damaged.add(path, error));
   }
 
@@ -345,11 +352,11 @@ export class RbdTrees extends TreesWithDisks {
 
   /** Mounts keep their devices open: those of snapshots, of staged trees, and of volumes that have gone to other members. */
   private async unmountAllBut(isKept: (volume: VolumeRef) => boolean): Promise<void> {
-    for (const name of readdirSync(this.pool.path)) {
+    for (const name of await readdir(this.pool.path)) {
       const directory = join(this.pool.path, name);
       const type = (['container', 'virtual-machine', 'custom'] as const).find((one) => FOLDERS[one] === name);
       if (type === undefined) await unmountPlace(directory);
-      else for (const diskName of readdirSync(directory)) if (!isKept({ type, diskName })) await unmountPlace(join(directory, diskName));
+      else for (const diskName of await readdir(directory)) if (!isKept({ type, diskName })) await unmountPlace(join(directory, diskName));
     }
   }
 
@@ -360,8 +367,9 @@ export class RbdTrees extends TreesWithDisks {
 
   /** Turns staged images into zombies. They have random names, so one that matches a directory of this member is its own. */
   private async discardStaged(images: ReadonlySet<string>): Promise<void> {
-    const roots = [this.pool.path, disksOf(this.pool).path].map((root) => join(root, STAGING)).filter((root) => existsSync(root));
-    const names = new Set(roots.flatMap((root) => readdirSync(root)));
+    const names = new Set<string>();
+    for (const root of [this.pool.path, disksOf(this.pool).path])
+      for (const name of (await ifPresent(readdir(join(root, STAGING)))) ?? []) names.add(name);
     for (const image of images) {
       if (!isStaged(image) || !names.has(/^staging_([^+.]+)/.exec(image)?.[1] ?? '')) continue;
       await reporting(

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
-import { makePlace } from '../block/mounted-places.js';
+import { isAtEither, makePlace } from '../block/mounted-places.js';
 import type { FormerHolder, PoolSpec, VolumeRef } from '../contract/specs.js';
 import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { removeTree } from '../trees/tree-removal.js';
-import { existsSync } from '../../host/lanes/blocking.js';
-import { rmdir } from '../../host/lanes/files.js';
+import { isPresent, rmdir } from '../../host/lanes/files.js';
+import { matching } from '../trees/matching.js';
 import type { Holder } from './image-locks.js';
 import type { RbdImages, RbdParts } from './rbd-images.js';
 import { isZombieSnapshot, MARKS, SNAPSHOT } from './rbd-names.js';
@@ -59,16 +59,14 @@ export class RbdVolumes {
   }
 
   /** If a restore has begun, the directories may no longer match the marks. */
-  doubtRestore(volume: VolumeRef): void {
-    if (this.possibleParts(volume).some(({ trees, path }) => existsSync(trees.formerOf(path))))
-      this.here.delete(volumePath(this.pool, volume));
+  async doubtRestore(volume: VolumeRef): Promise<void> {
+    // Without an answer the doubt stands. The caller reports the failure of its own step.
+    if (await this.hasFormer(volume).catch(() => true)) this.here.delete(volumePath(this.pool, volume));
   }
 
   /** Whether this member has mapped a part of the volume, or has a directory for it. */
-  hasTraces(volume: VolumeRef): boolean {
-    return this.possibleParts(volume).some(
-      ({ trees, path, image }) => this.parts.held.has(image) || existsSync(path) || existsSync(trees.formerOf(path)),
-    );
+  async hasTraces(volume: VolumeRef): Promise<boolean> {
+    return this.possibleParts(volume).some(({ image }) => this.parts.held.has(image)) || (await this.presentParts(volume)).length > 0;
   }
 
   /** Stock Incus maps a volume without a lock. @throws Fault `conflict` while any client has it open */
@@ -87,7 +85,7 @@ export class RbdVolumes {
   /** Whether the volume is ready for use, and Ceph still names this member as its holder. */
   async isHere(volume: VolumeRef): Promise<boolean> {
     const { held } = this.parts;
-    const present = this.possibleParts(volume).filter(({ trees, path }) => existsSync(path) || existsSync(trees.formerOf(path)));
+    const present = await this.presentParts(volume);
     // The directory of a custom disk is empty, and has no image.
     const own = volume.type === 'custom' ? present.slice(-1) : present;
     if (own.length === 0 || !this.here.has(volumePath(this.pool, volume))) return false;
@@ -119,7 +117,7 @@ export class RbdVolumes {
       const others = names.filter(isFileName).map((name) => join(snapshotsPath(trees.pool, volume), name));
       return { trees, path, image, others: snapshots.has(MARKS.former) ? [...others, trees.formerOf(path)] : others };
     });
-    for (const { path, others } of taken) for (const place of [path, ...others]) makePlace(place);
+    for (const { path, others } of taken) for (const place of [path, ...others]) await makePlace(place);
     for (const { image } of taken) await held.endRetention(image);
     if (taken.length > 0) this.made(volume);
     return taken;
@@ -135,14 +133,14 @@ export class RbdVolumes {
       for (const place of places) await trees.hide(place);
       await trees.dropMountCopies(path);
       await held.release(image);
-      for (const place of places) if (existsSync(place)) await rmdir(place).catch(() => removeTree(place));
+      for (const place of places) if (await isPresent(place)) await rmdir(place).catch(() => removeTree(place));
     }
   }
 
   /** Whether this member holds all images of an instance, and no change of them is unfinished. */
-  isSettled(volume: VolumeRef): boolean {
-    const isSettled = ({ trees, path, image }: Part): boolean => this.parts.held.isLocked(image) && !existsSync(trees.formerOf(path));
-    return this.here.has(volumePath(this.pool, volume)) && this.possibleParts(volume).every(isSettled);
+  async isSettled(volume: VolumeRef): Promise<boolean> {
+    if (await this.hasFormer(volume)) return false;
+    return this.here.has(volumePath(this.pool, volume)) && this.possibleParts(volume).every(({ image }) => this.parts.held.isLocked(image));
   }
 
   possibleParts(volume: VolumeRef): Part[] {
@@ -150,6 +148,14 @@ export class RbdVolumes {
       const path = volumePath(trees.pool, volume);
       return { trees, path, image: trees.placeAt(path).image };
     });
+  }
+
+  private presentParts(volume: VolumeRef): Promise<Part[]> {
+    return matching(this.possibleParts(volume), ({ trees, path }) => isAtEither(path, trees.formerOf(path)));
+  }
+
+  private async hasFormer(volume: VolumeRef): Promise<boolean> {
+    return (await matching(this.possibleParts(volume), ({ trees, path }) => isPresent(trees.formerOf(path)))).length > 0;
   }
 
   /** Both images of a VM end with their former content or both with the new one. */

@@ -9,7 +9,7 @@ import { rbdBus } from './kernel-devices.js';
 import { RbdBackEnd } from './rbd-back-end.js';
 import { RBD_POOL_KEYS, RBD_VOLUME_KEYS } from './rbd-keys.js';
 import { RBD_GUIDE } from '../ceph/ceph-guides.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 
 const TOOLS = ['ceph', 'rbd', 'rados'];
 
@@ -34,7 +34,7 @@ export const CEPH: StorageDriverDefinition = {
     use.isUsed || use.isAvailable ? { ceph: () => probeDriver(use, TOOLS, ['rbd', 'BLK_DEV_RBD', 'Ceph pools']) } : {},
   load: async (options) => {
     const version = await cephVersion(options.onProblem);
-    return version !== undefined && (existsSync(rbdBus()) || (await hasModule('rbd', 'BLK_DEV_RBD')))
+    return version !== undefined && ((await isPresent(rbdBus())) || (await hasModule('rbd', 'BLK_DEV_RBD')))
       ? cephDriver(version, options)
       : undefined;
   },

@@ -79,7 +79,7 @@ export class OpenPools {
   }
 
   private async mount(pool: PoolSpec): Promise<OpenPool> {
-    makeFolder(pool.path, 0o711);
+    await makeFolder(pool.path, 0o711);
     const config = { ...pool.config };
     const mounted = await this.backEnd.mount({ ...pool, config }, this.onProblem);
     const ownRoot = this.ownRoot(pool);

@@ -40,7 +40,7 @@ export class TreeImages implements Images {
       } else {
         await trees.make(staged, volume);
         const bytes = (await limits?.limitOf(staged)) ?? 0;
-        await fitting(bytes, unpackInto(image, staged, trees.disk(staged), onProgress, signal));
+        await fitting(bytes, unpackInto(image, staged, await trees.disk(staged), onProgress, signal));
       }
       await check.admit(pool, volume, staged, 'image');
       await limitTo(open, staged, volume, fitImageClone);

@@ -19,7 +19,7 @@ export class TreePools implements Pools {
     validatePoolConfig(config, { ...poolKeys.rules, ...presets(volumeKeys.rules) });
   }
 
-  fillConfig(pool: PoolSpec): Config {
+  async fillConfig(pool: PoolSpec): Promise<Config> {
     return this.parts.backEnd.fill(pool);
   }
 
@@ -27,7 +27,7 @@ export class TreePools implements Pools {
     const { backEnd } = this.parts;
     if (await isDirectory(pool.path)) throw conflict(`Storage pool directory "${pool.path}" already exists`);
     return Undo.run(async (undo) => {
-      makeFolder(pool.path, 0o711);
+      await makeFolder(pool.path, 0o711);
       undo.add('remove the pool directory', () => backEnd.removeFolder(pool.path));
       const config = await backEnd.create(pool, undo);
       const created = { ...pool, config };
@@ -101,7 +101,7 @@ export class TreePools implements Pools {
   /** A pool that holds anything else is not going to be deleted, and keeps them. */
   private async discardReplicas(pool: PoolSpec): Promise<void> {
     const trees = await this.parts.pools.trees(pool);
-    makeFolders(pool, this.parts.pools.ownRoot(pool));
+    await makeFolders(pool, this.parts.pools.ownRoot(pool));
     const found = await listVolumes(pool);
     if (found.every(({ diskName }) => isReplicaName(diskName))) for (const tree of found) await trees.discard(volumePath(pool, tree));
   }
@@ -111,7 +111,7 @@ export class TreePools implements Pools {
     const { backEnd, pools } = this.parts;
     const { trees, images } = await pools.open(pool);
     const ownRoot = pools.ownRoot(pool);
-    makeFolders(pool, ownRoot);
+    await makeFolders(pool, ownRoot);
     if ((await backEnd.hasOtherMembers?.(pool)) !== true) await requireNoVolumes(pool);
     // Images that are discarded one by one need their final names first. `clear` need not wait for their sync.
     if (backEnd.clear === undefined) await images.settled();

@@ -5,23 +5,16 @@ import type { PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/s
 import { isReplicaName } from '../layout/replica-names.js';
 import { sizeOf } from '../config/volume-config.js';
 import { isDisk } from '../layout/volume-content.js';
-import {
-  closeVolumeAsync,
-  freeVolumePath,
-  listVolumes,
-  snapshotPath,
-  snapshotsPath,
-  sourcePath,
-  volumePath,
-} from '../layout/volume-layout.js';
+import { closeVolume, freeVolumePath, listVolumes, snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import { backdateDoubtedFiles, sendDoubtedFiles } from '../transport/doubted-files.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
 import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeReplicas, TreeParts } from './tree-parts.js';
-import { syncDirectory, syncFileSystem } from '../trees/durable.js';
+import { syncFileSystem } from '../trees/durable.js';
 import { mkdir } from '../../host/lanes/files.js';
+import { change, completeStep } from '../../host/lanes/steps.js';
 import { removeIfEmpty } from './tree-paths.js';
 
 /** No compression: members are close to each other, and a frozen guest waits for the last pass. */
@@ -52,8 +45,8 @@ export class TreeReplicas implements Replicas {
     return this.staged(pool, tree, async (trees, staged) => {
       if (base !== undefined) return this.clone(trees, pool, base, staged, signal);
       await trees.make(staged, tree);
-      await closeVolumeAsync(staged, tree);
-      if (diskBytes !== undefined) await trees.disk(staged).fit(diskBytes);
+      await closeVolume(staged, tree);
+      if (diskBytes !== undefined) await (await trees.disk(staged)).fit(diskBytes);
     });
   }
 
@@ -63,7 +56,7 @@ export class TreeReplicas implements Replicas {
   }
 
   async rename(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void> {
-    await this.move(pool, volumePath(pool, from), freeVolumePath(pool, to));
+    await this.move(pool, volumePath(pool, from), await freeVolumePath(pool, to));
   }
 
   async remove(pool: PoolSpec, tree: VolumeRef): Promise<void> {
@@ -100,7 +93,7 @@ export class TreeReplicas implements Replicas {
 
   async promote(pool: PoolSpec, tree: VolumeRef, volume: VolumeSpec): Promise<void> {
     const { streams } = this;
-    const target = freeVolumePath(pool, volume);
+    const target = await freeVolumePath(pool, volume);
     if (streams !== undefined && (await streams.idOf(pool, tree)) !== undefined)
       await this.staged(pool, volume, (_trees, staged) => streams.branch(pool, tree, staged));
     else await this.move(pool, volumePath(pool, tree), target, volume);
@@ -123,7 +116,7 @@ export class TreeReplicas implements Replicas {
     // Only snapshots that are plain directories can become writable trees by a rename.
     if ('snapshot' in from && (trees.clonesAtOnce || trees.areMounts === true))
       await this.staged(pool, tree, (_trees, staged) => this.clone(trees, pool, from, staged, NEVER));
-    else await this.move(pool, path, freeVolumePath(pool, tree));
+    else await this.move(pool, path, await freeVolumePath(pool, tree));
   }
 
   private async clone(trees: Trees, pool: PoolSpec, from: VolumeRef | SnapshotRef, path: string, signal: AbortSignal): Promise<void> {
@@ -133,7 +126,7 @@ export class TreeReplicas implements Replicas {
 
   private async staged(pool: PoolSpec, to: VolumeRef | VolumeSpec, build: (trees: Trees, staged: string) => Promise<void>): Promise<void> {
     const [trees, staged] = [await this.parts.pools.trees(pool), this.parts.pools.stagingPath(pool, 'replica')];
-    const target = freeVolumePath(pool, to);
+    const target = await freeVolumePath(pool, to);
     try {
       await build(trees, staged);
       await this.move(pool, staged, target, 'config' in to ? to : undefined);
@@ -146,6 +139,6 @@ export class TreeReplicas implements Replicas {
   /** The database will rely on the new name, so the rename has to survive a power cut. */
   private async move(pool: PoolSpec, from: string, to: string, volume?: VolumeSpec): Promise<void> {
     await (await this.parts.pools.trees(pool)).move(from, to, volume);
-    await syncDirectory(dirname(to));
+    await completeStep(change.sync(dirname(to)));
   }
 }

@@ -3,10 +3,10 @@ import { Undo } from '@incus/base/undo.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import type { ContentCheck } from '../layout/content-check.js';
 import { makeEmptyContent } from '../layout/volume-content.js';
-import { closeVolumeAsync, disksOf, formerPath, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
+import { closeVolume, disksOf, formerPath, isDirectory, snapshotPath, volumePath } from '../layout/volume-layout.js';
 import { limitInAdvance } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
 import type { OpenPools } from './open-pools.js';
 import { exists } from './tree-paths.js';
 import type { TreeStaging } from './tree-staging.js';
@@ -47,7 +47,7 @@ export class TreeRestores {
     await checkChange(open.trees, pool, volume, { action: 'replace' });
     const fill: Fill = async (staged, disk) => {
       await limitInAdvance(open, staged, volume);
-      await closeVolumeAsync(staged, volume);
+      await closeVolume(staged, volume);
       await makeEmptyContent(volume)(staged, disk);
     };
     await this.staging.copy(pool, fill, signal, (staged) => this.exchange(pool, volume, staged), volume);
@@ -79,7 +79,7 @@ export class TreeRestores {
 
   /** Before the volume is deleted: a recovery would bring its former content back as a volume without a row. */
   async abandon(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    if (this.hasFormer(pool, volume) && !this.pools.stranded.has(this.formerPath(pool, volume))) await this.finish(pool, volume);
+    if ((await this.hasFormer(pool, volume)) && !this.pools.stranded.has(this.formerPath(pool, volume))) await this.finish(pool, volume);
   }
 
   async undo(pool: PoolSpec, volume: VolumeRef): Promise<void> {
@@ -166,12 +166,13 @@ export class TreeRestores {
   private async requireFinished(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     await this.pools.locate(pool, volume);
     const former = this.formerPath(pool, volume);
-    if (this.hasFormer(pool, volume)) throw new Fault('internal', 'An earlier restore was not finished; restart the daemon', { former });
+    if (await this.hasFormer(pool, volume))
+      throw new Fault('internal', 'An earlier restore was not finished; restart the daemon', { former });
   }
 
   /** A removal that failed may have left only the disk. */
-  private hasFormer(pool: PoolSpec, volume: VolumeRef): boolean {
-    return existsSync(this.formerPath(pool, volume)) || existsSync(formerPath(disksOf(pool).path, volume));
+  private async hasFormer(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
+    return (await isPresent(this.formerPath(pool, volume))) || (await isPresent(formerPath(disksOf(pool).path, volume)));
   }
 
   private formerPath(pool: PoolSpec, volume: VolumeRef): string {

@@ -1,6 +1,6 @@
 import { isOutOfSpace } from '../block/file-systems.js';
 import type { CopySource, Fill, PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
-import { closeVolumeAsync, freeVolumePath, volumePath } from '../layout/volume-layout.js';
+import { closeVolume, freeVolumePath, volumePath } from '../layout/volume-layout.js';
 import { reporting } from '../programs/programs.js';
 import type { OpenPool, OpenPools } from './open-pools.js';
 
@@ -20,14 +20,14 @@ export class TreeStaging {
     isAtomic = false,
   ): Promise<void> {
     const open = await this.pools.open(pool);
-    const target = freeVolumePath(pool, volume);
+    const target = await freeVolumePath(pool, volume);
     const staged = isAtomic ? target : this.pools.stagingPath(pool, 'volume');
     signal.throwIfAborted();
     try {
       await build(open, staged);
       signal.throwIfAborted();
       // A custom volume keeps the owner and mode that came with its content.
-      if (volume.type !== 'custom') await closeVolumeAsync(staged, volume);
+      if (volume.type !== 'custom') await closeVolume(staged, volume);
       if (!isAtomic) await open.trees.move(staged, target, volume);
     } catch (error) {
       await open.trees.discard(staged);
@@ -43,7 +43,7 @@ export class TreeStaging {
     try {
       if (typeof source === 'function') {
         await trees.make(staged, volume);
-        await source(staged, trees.disk(staged));
+        await source(staged, await trees.disk(staged));
       } else await trees.copy(source, staged, signal, volume);
       await place(staged);
     } catch (error) {
@@ -65,7 +65,7 @@ export class TreeStaging {
     const path = volumePath(pool, { type, diskName });
     const config = (await trees.formatOf?.(path)) ?? {};
     const volume = { type, diskName, config, ...(content === undefined ? {} : { content }) };
-    const reserved = trees.reservedBytes?.(path);
+    const reserved = await trees.reservedBytes?.(path);
     if (reserved !== undefined && reserved < Number(config['size'])) {
       try {
         return await this.copy(pool, source, signal, place, { ...volume, config: { ...config, size: String(reserved) } });

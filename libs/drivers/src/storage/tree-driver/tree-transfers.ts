@@ -7,7 +7,7 @@ import type { ReplicationOrder, Transfers } from '../contract/transfers.js';
 import { requireNoChildren, type Volumes } from '../contract/volumes.js';
 import { fitArrival } from '../layout/volume-content.js';
 import {
-  closeVolumeAsync,
+  closeVolume,
   freeVolumePath,
   isDirectory,
   presentVolume,
@@ -59,7 +59,7 @@ export class TreeTransfers implements Transfers {
       await check.admit(pool, volume, path, 'pool');
       await limitTo(open, path, volume);
     });
-    trees.showSnapshots?.(volume, snapshots);
+    await trees.showSnapshots?.(volume, snapshots);
     return true;
   }
 
@@ -101,7 +101,7 @@ export class TreeTransfers implements Transfers {
     const open = await this.parts.pools.open(pool);
     const { trees } = open;
     await this.parts.pools.locate(pool, volume);
-    const target = order.refresh ? await presentVolume(pool, volume) : freeVolumePath(pool, volume);
+    const target = order.refresh ? await presentVolume(pool, volume) : await freeVolumePath(pool, volume);
     const [staged, built] = [this.parts.pools.stagingPath(pool, 'receive'), this.parts.pools.stagingPath(pool, 'received')];
     const arrived = new Map<string, string>();
     await mkdir(built, { mode: 0o700 });
@@ -116,11 +116,11 @@ export class TreeTransfers implements Transfers {
       else await trees.make(staged, volume);
       await limitInAdvance(open, staged, volume);
       // Owner and mode come with files, not with a disk.
-      if (order.type.method === 'disk' && !order.refresh) await closeVolumeAsync(staged, volume);
+      if (order.type.method === 'disk' && !order.refresh) await closeVolume(staged, volume);
       const receive = async (pass: number): Promise<void> => {
         const isDisk = order.type.method === 'disk';
         if (!isDisk || volume.type !== 'custom') await this.receiveFiles(pool, staged, volume, order, pass);
-        if (isDisk) await receiveDisk(trees.disk(staged), order.channel, { ...order, bytesMax: order.diskBytesMax });
+        if (isDisk) await receiveDisk(await trees.disk(staged), order.channel, { ...order, bytesMax: order.diskBytesMax });
       };
       for (const [index, snapshot] of order.snapshots.entries()) {
         await receive(index);
@@ -129,7 +129,7 @@ export class TreeTransfers implements Transfers {
         arrived.set(snapshot, path);
       }
       for (let pass = 0; pass < (order.twice ? 2 : 1); pass++) await receive(order.snapshots.length + pass);
-      if (volume.type === 'virtual-machine') await fitArrival(staged, volume, trees.disk(staged));
+      if (volume.type === 'virtual-machine') await fitArrival(staged, volume, await trees.disk(staged));
       await this.place(pool, volume, { trees, staged, arrived, refresh: order.refresh });
     });
     await removeStaged();
@@ -143,12 +143,12 @@ export class TreeTransfers implements Transfers {
   ): Promise<void> {
     const { trees, staged, arrived, refresh } = made;
     await Undo.run(async (undo) => {
-      if (volume.type !== 'custom') await closeVolumeAsync(staged, volume);
+      if (volume.type !== 'custom') await closeVolume(staged, volume);
       if (refresh) {
         await this.parts.restores.swap(pool, volume, staged);
         undo.add('restore the previous content', () => this.parts.restores.undo(pool, volume));
       } else {
-        await trees.move(staged, freeVolumePath(pool, volume), volume);
+        await trees.move(staged, await freeVolumePath(pool, volume), volume);
         undo.add('remove the volume', () => trees.discard(volumePath(pool, volume)));
       }
       if (arrived.size === 0) return;

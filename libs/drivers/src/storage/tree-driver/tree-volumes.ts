@@ -24,10 +24,9 @@ import { checkLayout } from '../layout/layout-check.js';
 import { isReplicaName } from '../layout/replica-names.js';
 import { copyBesideDisk, fitArrival, fitContent, makeEmptyContent } from '../layout/volume-content.js';
 import {
-  closeVolumeAsync,
+  closeVolume,
   freeVolumePath,
   giveToInstance,
-  giveToInstanceAsync,
   isDirectory,
   listVolumes,
   snapshotPath,
@@ -123,10 +122,10 @@ export class TreeVolumes implements Volumes {
       await trees.make(staged, volume);
       await limitInAdvance(open, staged, volume);
       // Before the content, which may bring its own owner and mode.
-      if (volume.type === 'custom') await closeVolumeAsync(staged, volume);
-      if (fill === undefined) await makeEmptyContent(volume)(staged, trees.disk(staged));
-      else await this.parts.check.fill(pool, volume, staged, trees.disk(staged), fill);
-      await fitArrival(staged, volume, trees.disk(staged));
+      if (volume.type === 'custom') await closeVolume(staged, volume);
+      if (fill === undefined) await makeEmptyContent(volume)(staged, await trees.disk(staged));
+      else await this.parts.check.fill(pool, volume, staged, await trees.disk(staged), fill);
+      await fitArrival(staged, volume, await trees.disk(staged));
     });
   }
 
@@ -147,7 +146,7 @@ export class TreeVolumes implements Volumes {
       const from = sourcePath(source);
       await open.trees.make(path, volume);
       await copyBesideDisk(from, path);
-      await open.trees.disk(path).renew(await diskBytesIn(from));
+      await (await open.trees.disk(path)).renew(await diskBytesIn(from));
       await this.parts.check.admit(pool, volume, path, 'pool');
       await limitTo(open, path, volume);
     });
@@ -156,8 +155,7 @@ export class TreeVolumes implements Volumes {
   async prepare(pool: PoolSpec, volume: VolumeRef, ownerUid: number): Promise<void> {
     await this.activate(pool, volume);
     await checkLayout(volumePath(pool, volume), volume);
-    if (this.parts.definition.remote) await giveToInstanceAsync(volumePath(pool, volume), ownerUid);
-    else giveToInstance(volumePath(pool, volume), ownerUid);
+    await giveToInstance(volumePath(pool, volume), ownerUid);
   }
 
   async admit(pool: PoolSpec, volume: VolumeRef): Promise<void> {
@@ -169,7 +167,7 @@ export class TreeVolumes implements Volumes {
     const { trees, limits } = await this.parts.pools.open(pool);
     const path = volumePath(pool, volume);
     await trees.activate?.(path);
-    const bytes = await fitContent(path, volume, trees.disk(path));
+    const bytes = await fitContent(path, volume, await trees.disk(path));
     await limits?.limit(path, bytes, volume);
   }
 
@@ -192,7 +190,7 @@ export class TreeVolumes implements Volumes {
 
   async rename(pool: PoolSpec, from: VolumeRef, to: VolumeRef): Promise<void> {
     invariant(from.type === to.type, 'a volume keeps its type');
-    const target = freeVolumePath(pool, to);
+    const target = await freeVolumePath(pool, to);
     const trees = await this.parts.pools.treesWith(pool, from);
     await checkChange(trees, pool, from, { action: 'rename' });
     await this.endFileServers(pool, from);

@@ -62,10 +62,8 @@ export class TreeDriver implements StorageDriver {
   /** Using a pool afterwards starts its background work again. */
   async stop(): Promise<void> {
     const { pools, files } = this.parts;
-    for (const path of pools.paths) {
-      await files.end(path);
-      await pools.close(path);
-    }
+    // Side by side: a stalled pool must not keep the others open.
+    await Promise.all(pools.paths.map((path) => files.end(path).then(() => pools.close(path))));
   }
 
   /** Resolves when the pool has no background work left. For tests and benchmarks. */

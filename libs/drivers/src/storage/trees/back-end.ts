@@ -13,7 +13,7 @@ export interface TreeBackEnd {
   /** The pool's directory shows only the volumes that this member holds: see `Trees.locate`. */
   readonly showsHeldVolumes?: boolean;
   /** See `Pools.fillConfig`. */
-  fill(pool: PoolSpec): Config;
+  fill(pool: PoolSpec): Config | Promise<Config>;
   /** Creates the file system, dataset or volume group of a new pool. Its directory exists. @returns the configuration to store */
   create(pool: PoolSpec, undo: Undo): Promise<Config>;
   /** Applies a change of the configuration to the mounted pool. Default: no key has an effect on the storage. */
@@ -110,7 +110,7 @@ export interface ImageSpares {
 
 /** Applies a volume's size and keys to a new tree, which starts without them. */
 export async function limitTo({ trees, limits }: MountedTrees, path: string, volume: VolumeSpec, fit = fitArrival): Promise<void> {
-  const bytes = await fit(path, volume, trees.disk(path));
+  const bytes = await fit(path, volume, await trees.disk(path));
   if (bytes !== undefined) await limits?.limit(path, bytes, volume);
   await limits?.configure?.(path, volume);
 }

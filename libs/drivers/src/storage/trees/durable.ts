@@ -1,23 +1,13 @@
 /** Makes changes of a local file system survive a power cut, before the database relies on them. */
 import { dirname } from 'node:path';
 import { runOk } from '../../host/programs/process.js';
-import { open, rename } from '../../host/lanes/files.js';
+import { change, runStep } from '../../host/lanes/steps.js';
 
 /** It also waits for what other volumes of the file system have written. */
 const SYNC_TIME_MS_MAX = 3_600_000;
 
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
-}
-
 export async function renameDurably(from: string, to: string): Promise<void> {
-  await rename(from, to);
-  await syncDirectory(dirname(to));
+  await runStep(change.rename(from, to), change.sync(dirname(to)));
 }
 
 export async function syncFileSystem(path: string): Promise<void> {

@@ -178,7 +178,7 @@ export class ImageCache {
     const path = join(this.staging, `image-${randomBytes(8).toString('hex')}`);
     await this.trees.makeApart(path, { type: 'image', diskName: nameOf(image), config: image.variant?.config ?? {} });
     try {
-      await unpackInto(image, path, this.trees.disk(path), onProgress, signal);
+      await unpackInto(image, path, await this.trees.disk(path), onProgress, signal);
       // Nobody but root may pass: the image can hold set-user-id programs that local users must not reach.
       await chmod(path, 0o100);
     } catch (error) {

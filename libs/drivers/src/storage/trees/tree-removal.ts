@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { run, TRANSFER } from '../../host/programs/process.js';
 import { removeSmallFolder } from '../../host/files/small-folder.js';
-import { lstatSync, renameSync } from '../../host/lanes/blocking.js';
 import { lstat, mkdir, readdir, rename, rmdir } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { requireNoMounts } from './foreign-objects.js';
 
 /**
@@ -65,14 +65,16 @@ export class Trash {
   /** The path no longer exists when this resolves. Nothing happens when it does not exist. */
   async discard(path: string): Promise<void> {
     const aside = join(this.folder, randomBytes(8).toString('hex'));
+    const found = await ifPresent(lstat(path));
+    if (found === undefined) return;
     try {
-      renameSync(path, aside);
+      await rename(path, aside);
     } catch (error) {
       // The same error says that the trash is missing.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT' && lstatSync(path, { throwIfNoEntry: false }) === undefined) return;
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT' && (await ifPresent(lstat(path))) === undefined) return;
       throw error;
     }
-    this.removed.add(lstatSync(aside).ino, performance.now());
+    this.removed.add(found.ino, performance.now());
     this.remove(aside);
   }
 
@@ -115,7 +117,7 @@ export class Trash {
       if (this.stopped.signal.aborted) return;
       try {
         // It was renamed to here, so nothing is mounted on it.
-        if (!removeSmallFolder(path)) await removeTree(path, this.stopped.signal);
+        if (!(await removeSmallFolder(path))) await removeTree(path, this.stopped.signal);
       } catch (error) {
         if (!this.stopped.signal.aborted) this.onProblem(error);
       }

@@ -28,13 +28,13 @@ export interface Trees {
   /** Creates an empty tree with mode 0700. @param volume The future volume, if known. */
   make(path: string, volume?: VolumeSpec): Promise<void>;
   /** The disk of a staged tree or of a volume. */
-  disk(path: string): VolumeDisk;
+  disk(path: string): Promise<VolumeDisk>;
   /** As {@link make}, for a tree with very many files. On ext4 it avoids the inodes of recently removed trees. */
   makeApart(path: string, volume?: VolumeSpec): Promise<void>;
   /** The keys with which {@link make} creates a tree that can take the place of this one. */
   formatOf?(path: string): Promise<VolumeSpec['config']>;
   /** The size of a tree that reserves all of it in the pool. Undefined: room that a tree does not use costs nothing. */
-  reservedBytes?(path: string): number | undefined;
+  reservedBytes?(path: string): Promise<number | undefined>;
   /**
    * Creates a writable copy of a volume or snapshot from any pool. A failure may leave part of it.
    * @param volume What it will be, where that is known.
@@ -48,7 +48,7 @@ export interface Trees {
   cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
   /** As {@link clone}, from a volume, with these of its snapshots. Call {@link showSnapshots} when the clone has its final name. */
   cloneWithSnapshots?(from: string, path: string, snapshots: readonly string[], signal: AbortSignal): Promise<void>;
-  showSnapshots?(volume: VolumeRef, snapshots: readonly string[]): void;
+  showSnapshots?(volume: VolumeRef, snapshots: readonly string[]): Promise<void>;
   /** Whether a clone takes the same short time whatever it holds. */
   readonly clonesAtOnce: boolean;
   /** Whether a snapshot shows all files at one instant, even while they are being written. */

@@ -1,9 +1,9 @@
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
-import { getSystemErrorName, promisify } from 'node:util';
+import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import type { PoolSpec } from '../contract/specs.js';
-import { run } from '../programs/programs.js';
+import { run, runOk } from '../programs/programs.js';
 import { datasetPart, labelPart, lines, listBelow, property, rootOf, zfs } from './datasets.js';
 import { ownProperties } from './properties.js';
 
@@ -32,21 +32,19 @@ export async function zonedBelow(dataset: string): Promise<string[]> {
   return rows.filter((row) => row.endsWith('\ton')).map((row) => row.slice(0, -'\ton'.length));
 }
 
-/** Resolves to an error number. */
-type Rename = (from: string, to: string) => Promise<number>;
-let rename: Rename | undefined;
-
-function bindRename(): Rename {
-  const library = (createRequire(import.meta.url)('koffi') as typeof import('koffi')).load('libzfs_core.so.3');
-  if (library.func('libzfs_core_init', 'int', [])() !== 0) throw new Fault('unavailable', 'Failed to open /dev/zfs');
-  return promisify(library.func('lzc_rename', 'int', ['str', 'str']).async) as Rename;
-}
+/** Prints an error number. It runs in a process of its own, because the call waits for the pool's disks. */
+const RENAME_SCRIPT = `
+const [koffi, from, to] = process.argv.slice(1);
+const library = require(koffi).load('libzfs_core.so.3');
+const error = library.func('int libzfs_core_init()')() || library.func('int lzc_rename(str, str)')(from, to);
+process.stdout.write(String(error));
+`;
 
 /** `zfs rename` refuses zoned datasets and their origins, whose mounts it cannot manage. The library renames without touching mounts. */
 export async function renameZoned(from: string, to: string): Promise<void> {
   await zfs('create', '-p', dirname(to));
-  rename ??= bindRename();
-  const error = await rename(from, to);
+  const koffi = createRequire(import.meta.url).resolve('koffi');
+  const error = Number(await runOk([process.execPath, '--input-type=commonjs', '--eval', RENAME_SCRIPT, '--', koffi, from, to]));
   if (error !== 0) throw new Fault('internal', `Failed to rename dataset "${from}" to "${to}": ${getSystemErrorName(-error)}`);
 }
 

@@ -11,7 +11,8 @@ import { limitTo } from '../trees/back-end.js';
 import type { TreeRestores } from '../tree-driver/tree-restores.js';
 import { isDisk } from '../layout/volume-content.js';
 import { closeVolume, freeVolumePath, snapshotPath, stagingPath } from '../layout/volume-layout.js';
-import { existsSync } from '../../host/lanes/blocking.js';
+import { isPresent } from '../../host/lanes/files.js';
+import { matching } from '../trees/matching.js';
 import { datasetPart, firstOf, labelPart, listBelow, snapshotName, zfs } from './datasets.js';
 import { dropKeyLocations } from './encryption.js';
 import { type Part, partsOf, type StreamId } from './send-streams.js';
@@ -43,10 +44,11 @@ export async function receiveStreams(
   plan: ReceivePlan,
 ): Promise<void> {
   const { spec, trees } = pool;
-  const target = plan.refresh ? await presentVolume(spec, volume) : freeVolumePath(spec, volume);
+  const target = plan.refresh ? await presentVolume(spec, volume) : await freeVolumePath(spec, volume);
   const staged = stagingPath(spec.path, 'receive');
   const pathOf = (snapshot: string): string => snapshotPath(spec, { ...volume, snapshot });
-  const kept = [...new Set([...plan.wanted, ...plan.snapshots.filter((snapshot) => plan.refresh && existsSync(pathOf(snapshot)))])];
+  const replaced = plan.refresh ? await matching(plan.snapshots, (snapshot) => isPresent(pathOf(snapshot))) : [];
+  const kept = [...new Set([...plan.wanted, ...replaced])];
   const [places, parts] = [kept.map(pathOf), partsOf(pool, volume)];
   const isBareDisk = volume.type === 'custom' && isDisk(volume);
   await Undo.run(async (undo) => {
@@ -54,18 +56,18 @@ export async function receiveStreams(
     if (isBareDisk) await trees.make(staged, volume);
     for (const part of parts) {
       await receivePart(part, { staged, target }, plan);
-      await checkPart(part, part.trees.find(part.placeOf(staged)), kept);
+      await checkPart(part, await part.trees.find(part.placeOf(staged)), kept);
       await part.trees.adopt(part.placeOf(staged));
     }
     await admit(staged);
     if (volume.type !== 'custom') await checkSnapshots(pool, staged, volume, kept);
     if (isDisk(volume) && (await diskBytesIn(staged)) > (plan.diskBytesMax ?? Infinity))
       throw invalid('The disk is larger than the source announced');
-    if (volume.type !== 'custom' || isBareDisk) closeVolume(staged, volume);
+    if (volume.type !== 'custom' || isBareDisk) await closeVolume(staged, volume);
     await (isBareDisk ? trees.configure(staged, volume) : limitTo(pool, staged, volume));
     await (plan.refresh ? restores.swap(spec, volume, staged) : trees.move(staged, target, volume));
   });
-  for (const path of places) for (const place of [path, ...parts.map((part) => part.placeOf(path))]) makePlace(place);
+  for (const path of places) for (const place of [path, ...parts.map((part) => part.placeOf(path))]) await makePlace(place);
 }
 
 async function receivePart(
@@ -73,10 +75,10 @@ async function receivePart(
   { staged, target }: { readonly staged: string; readonly target: string },
   { snapshots, base, feed }: ReceivePlan,
 ): Promise<void> {
-  const dataset = trees.find(placeOf(staged));
-  makePlace(placeOf(staged));
+  const dataset = await trees.find(placeOf(staged));
+  await makePlace(placeOf(staged));
   await zfs('create', '-p', dirname(dataset));
-  const origin = base === undefined ? undefined : `${trees.find(placeOf(target))}@${snapshotName(base)}`;
+  const origin = base === undefined ? undefined : `${await trees.find(placeOf(target))}@${snapshotName(base)}`;
   for (const [index, snapshot] of [...snapshots, ''].entries())
     await feed({ isDisk, snapshot }, receiveCommand(dataset, index === 0 ? origin : undefined));
   if ((await firstOf(dataset)) !== undefined) await dropKeyLocations(dataset);
@@ -96,7 +98,7 @@ async function checkSnapshots({ spec, files }: ZfsPool, staged: string, volume: 
   const place = stagingPath(spec.path, 'check');
   for (const snapshot of snapshots) {
     try {
-      await files.mountDataset(`${files.find(staged)}@${snapshotName(snapshot)}`, place);
+      await files.mountDataset(`${await files.find(staged)}@${snapshotName(snapshot)}`, place);
       await checkLayout(place, volume);
     } finally {
       await files.hide(place);

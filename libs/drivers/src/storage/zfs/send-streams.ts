@@ -49,7 +49,7 @@ export async function headerOf(pool: ZfsPool, from: VolumeRef | SnapshotRef): Pr
   const part = partsOf(pool, from).at(-1);
   if (part === undefined || 'snapshot' in from) return { snapshot_datasets: [] };
   const place = part.placeOf(sourcePath({ pool: pool.spec, from }));
-  const dataset = part.trees.find(place);
+  const dataset = await part.trees.find(place);
   const prefix = `${dataset}@${SNAPSHOT}`;
   const snapshots = (await listBelow(dataset, 'snapshot')).filter(({ name }) => name.startsWith(prefix));
   return {
@@ -79,7 +79,7 @@ export async function withStreams(
     await part.trees.withSnapshot(place, async (last) => {
       if (!(await part.trees.hasChildren(place))) return collect(rest, [...streams, ...chain(part, last, compress ? ['-c', '-L'] : [])]);
       // A recursive stream of a clone needs the clone's origin at the target, so an independent copy is sent.
-      const copy = part.trees.find(stagingPath(pool.spec.path, 'send'));
+      const copy = await part.trees.find(stagingPath(pool.spec.path, 'send'));
       try {
         await transferDataset(last, copy, signal, { labels: [...snapshots, ...(base === undefined ? [] : [base])].map(snapshotName) });
         await collect(rest, [...streams, ...chain(part, `${copy}@${labelPart(last)}`, ['-R', '-w', '--skip-missing'])]);

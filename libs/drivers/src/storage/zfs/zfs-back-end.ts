@@ -31,8 +31,8 @@ import type { Copier } from '../trees/tree-copy.js';
 import { requireUnchanged, settingOf } from '../config/volume-config.js';
 import { isDisk } from '../layout/volume-content.js';
 import { disksOf, FOLDERS, inSnapshots, makeFolders, STAGING, storedAt, volumePath } from '../layout/volume-layout.js';
-import { existsSync, lstatSync, rmSync } from '../../host/lanes/blocking.js';
-import { rmdir, truncate } from '../../host/lanes/files.js';
+import { isPresent, rm, rmdir, truncate } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import {
   contentTypesOf,
   COPY_SNAPSHOT,
@@ -101,7 +101,7 @@ export class ZfsBackEnd implements TreeBackEnd {
     const [{ files }, path] = [mountedPool(pool), volumePath(pool, volume)];
     if ((await files.deviceAt(path)) !== undefined) return undefined;
     if (!canDelegate(this.version)) throw invalid(`zfs.delegate needs ZFS 2.2 or later; this server has ${this.version}`);
-    await files.delegate([files.find(path)]);
+    await files.delegate([await files.find(path)]);
     return files.find(path);
   }
 
@@ -109,13 +109,13 @@ export class ZfsBackEnd implements TreeBackEnd {
     return mountedPool(pool).files.hasChildren(path);
   }
 
-  fill(pool: PoolSpec): Config {
+  async fill(pool: PoolSpec): Promise<Config> {
     const { devices } = sourcesOf(pool);
     const initial = { 'volatile.initial_source': sourceOf(pool) };
-    if (isOnLoopFile(pool)) return { ...initial, source: loopFile(pool), size: newLoopSize(pool), 'zfs.pool_name': rootOf(pool) };
+    if (isOnLoopFile(pool)) return { ...initial, source: loopFile(pool), size: await newLoopSize(pool), 'zfs.pool_name': rootOf(pool) };
     const [first = ''] = devices;
     if (devices.length === 1 && !isAbsolute(first)) return { ...initial, size: '', 'zfs.pool_name': pool.config['zfs.pool_name'] || first };
-    if (devices.some((device) => !isBlockDevice(device))) throw invalid('Custom loop file locations are not supported');
+    for (const device of devices) if (!(await isBlockDevice(device))) throw invalid('Custom loop file locations are not supported');
     return { ...initial, size: '', 'zfs.pool_name': rootOf(pool) };
   }
 
@@ -158,7 +158,7 @@ export class ZfsBackEnd implements TreeBackEnd {
     await loadKey(root);
     // One that comes from stock Incus has no label yet.
     if ((await property(root, OWNER)) !== pool.name) await zfs('set', `${OWNER}=${pool.name}`, root);
-    makeFolders(pool);
+    await makeFolders(pool);
     const files = new ZfsFiles(pool, this.copier, onProblem, (other) => mountedPools.get(other.path)?.files);
     const disks = new ZfsDisks(disksOf(pool), this.copier, onProblem);
     const types = await contentTypesOf(found);
@@ -201,7 +201,7 @@ export class ZfsBackEnd implements TreeBackEnd {
   }
 
   async isMade(pool: PoolSpec): Promise<boolean> {
-    if (isOnLoopFile(pool) && !hasLoopFile(pool)) return false;
+    if (isOnLoopFile(pool) && !(await hasLoopFile(pool))) return false;
     const { found, isImportedHere, reason } = await findPool(pool);
     if (found.length > 0 && (await property(rootOf(pool), OWNER)) === pool.name) return true;
     if (isImportedHere && isOnLoopFile(pool)) await runOk(['zpool', 'export', zpoolOf(pool)]);
@@ -223,11 +223,11 @@ export class ZfsBackEnd implements TreeBackEnd {
     mountedPools.delete(pool.path);
     await removeDiskPlaces(pool);
     await removePlace(pool.path);
-    if (isOnLoopFile(pool)) rmSync(loopFile(pool), { force: true });
+    if (isOnLoopFile(pool)) await rm(loopFile(pool), { force: true });
   }
 
   async removeFolder(path: string): Promise<void> {
-    if (lstatOf(path) !== undefined) await rmdir(path);
+    await ifPresent(rmdir(path));
   }
 
   async resources(pool: PoolSpec): Promise<PoolResources> {
@@ -260,8 +260,8 @@ function filePlaces(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees):
     const path = pathOf(pool, name);
     if (path === undefined) continue;
     const isSnapshot = inSnapshots(pool, path);
-    const isMountedAs: Mountable['isMountedAs'] = ({ source, device }) =>
-      isZvol ? existsSync(deviceOf(name)) && device === numberOf(deviceOf(name)) : source === name;
+    const isMountedAs: Mountable['isMountedAs'] = async ({ source, device }) =>
+      isZvol ? (await isPresent(deviceOf(name))) && device === (await numberOf(deviceOf(name))) : source === name;
     places.set(path, isSnapshot ? undefined : { isMountedAs, mount: () => trees.mount(path) });
   }
   return places;
@@ -295,8 +295,6 @@ async function clear(pool: PoolSpec, found: readonly Dataset[], trees: ZfsTrees,
     );
   return gone;
 }
-
-const lstatOf = (path: string) => lstatSync(path, { throwIfNoEntry: false });
 
 function sourcesOf(pool: PoolSpec): { readonly arrangement: readonly string[]; readonly devices: readonly string[] } {
   const source = sourceOf(pool);

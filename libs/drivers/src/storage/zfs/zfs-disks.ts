@@ -6,7 +6,7 @@ import { diskAt, type DiskTrees } from '../block/disk-trees.js';
 import type { VolumeSpec } from '../contract/specs.js';
 import { makePlace } from '../block/mounted-places.js';
 import { inSnapshots } from '../layout/volume-layout.js';
-import { existsSync, readdirSync } from '../../host/lanes/blocking.js';
+import { isPresent, readdir } from '../../host/lanes/files.js';
 import { property, zfs } from './datasets.js';
 import { ZfsTrees } from './zfs-trees.js';
 import { AS_DISK, blockBytesOf, createZvol, hasBlockSize, reserveZvol, resizeZvol, roundedSize, showZvol } from './zvols.js';
@@ -16,35 +16,35 @@ export class ZfsDisks extends ZfsTrees implements DiskTrees {
   readonly fixedKeys = ['zfs.blocksize'];
 
   async resize(path: string, bytes: number, volume?: VolumeSpec): Promise<void> {
-    if (!existsSync(path)) {
-      makePlace(path);
+    if (!(await isPresent(path))) {
+      await makePlace(path);
       await createZvol(this.datasetOf(path), bytes, blockBytesOf(this.pool, volume), AS_DISK);
       return this.mount(path);
     }
     await this.reach(path);
-    const [dataset, device] = [this.find(path), join(path, DEVICE_LINK)];
+    const [dataset, device] = [await this.find(path), join(path, DEVICE_LINK)];
     await resizeZvol(dataset, device, await roundedSize(dataset, bytes));
   }
 
   override async cloneImage(image: string, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void> {
-    if (await hasBlockSize(this.find(image), this.pool, volume)) return super.cloneImage(image, path, signal);
-    await copyDisk(await showZvol(this.find(image)), diskAt(this, path, volume), signal);
+    if (await hasBlockSize(await this.find(image), this.pool, volume)) return super.cloneImage(image, path, signal);
+    await copyDisk(await showZvol(await this.find(image)), diskAt(this, path, volume), signal);
   }
 
-  configureDisk(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
-    return reserveZvol(this.find(path), this.pool, volume, before);
+  async configureDisk(path: string, volume: VolumeSpec, before?: VolumeSpec): Promise<void> {
+    return reserveZvol(await this.find(path), this.pool, volume, before);
   }
 
   async usedBytes(path: string): Promise<number> {
-    return Number(await property(this.find(path), 'used'));
+    return Number(await property(await this.find(path), 'used'));
   }
 
   override async reach(path: string): Promise<void> {
-    if (!isLinked(path)) await this.mount(path);
+    if (!(await isLinked(path))) await this.mount(path);
   }
 
   override async mount(path: string): Promise<void> {
-    linkDevice(path, await showZvol(this.find(path)));
+    await linkDevice(path, await showZvol(await this.find(path)));
   }
 
   override optionsFor(): Promise<readonly string[]> {
@@ -52,14 +52,17 @@ export class ZfsDisks extends ZfsTrees implements DiskTrees {
   }
 
   override async hide(path: string): Promise<void> {
-    for (const place of unlinkDevices(path)) {
+    for (const place of await unlinkDevices(path)) {
       if (!inSnapshots(this.pool, place)) continue;
-      const [dataset = '', snapshot] = this.find(place).split('@');
+      const [dataset = '', snapshot] = (await this.find(place)).split('@');
       // What can be seen is looked at by the host, and is in use as long. Hidden are all snapshots of a disk or none, and the device
       // of a hidden one may become that of another disk.
-      if (snapshot !== undefined && !hasLinks(dirname(place))) await zfs('inherit', 'snapdev', dataset);
+      if (snapshot !== undefined && !(await hasLinks(dirname(place)))) await zfs('inherit', 'snapdev', dataset);
     }
   }
 }
 
-const hasLinks = (folder: string): boolean => readdirSync(folder).some((name) => isLinked(join(folder, name)));
+async function hasLinks(folder: string): Promise<boolean> {
+  for (const name of await readdir(folder)) if (await isLinked(join(folder, name))) return true;
+  return false;
+}

@@ -43,7 +43,7 @@ export class ZfsFiles extends ZfsTrees {
 
   /** The device of a tree in block mode; undefined for a dataset. */
   async deviceAt(path: string): Promise<string | undefined> {
-    const dataset = this.find(path);
+    const dataset = await this.find(path);
     return (await this.isZvol(dataset)) ? showZvol(dataset) : undefined;
   }
 
@@ -56,11 +56,11 @@ export class ZfsFiles extends ZfsTrees {
     if (!isBlockMode(volume)) return super.make(path, volume);
     this.hasZvols = true;
     const dataset = this.datasetOf(path);
-    makePlace(path);
+    await makePlace(path);
     await createZvol(dataset, deviceBytesOf(this.pool, volume), blockBytesOf(this.pool, volume), AS_FILE_SYSTEM);
     await format(await showZvol(dataset), fileSystemOf(this.pool, volume), true, createOptionsOf(this.pool, volume));
     await this.mount(path);
-    clearRoot(path);
+    await clearRoot(path);
   }
 
   /** A clone has the block size of its image, and not every file system can shrink: such volumes get copies of the files. */
@@ -72,11 +72,11 @@ export class ZfsFiles extends ZfsTrees {
     const isPlain = createOptionsOf(this.pool, volume).length === 0;
     if (
       isPlain &&
-      (await roundedSize(this.find(image), bytes)) >= bytesOf(device) &&
-      (await hasBlockSize(this.find(image), this.pool, volume))
+      (await roundedSize(await this.find(image), bytes)) >= (await bytesOf(device)) &&
+      (await hasBlockSize(await this.find(image), this.pool, volume))
     ) {
       await super.cloneImage(image, path, signal);
-      return this.resize(path, await showZvol(this.find(path)), bytes);
+      return this.resize(path, await showZvol(await this.find(path)), bytes);
     }
     await this.make(path, volume);
     await copyImage(this.copier, image, path, bytes, signal);
@@ -84,7 +84,7 @@ export class ZfsFiles extends ZfsTrees {
 
   /** Of a tree in block mode. */
   async resize(path: string, device: string, bytes: number): Promise<void> {
-    const dataset = this.find(path);
+    const dataset = await this.find(path);
     const size = await roundedSize(dataset, bytes);
     try {
       await resizeFileSystem(device, path, size, () => resizeZvol(dataset, device, size));
@@ -108,7 +108,7 @@ export class ZfsFiles extends ZfsTrees {
 
   override async mountDataset(name: string, path: string, volume = storedAt(this.pool, path)): Promise<void> {
     if (!(await this.isZvol(name))) return super.mountDataset(name, path);
-    makePlace(path);
+    await makePlace(path);
     const isSealed = name.includes('@') || (inSnapshots(this.pool, path) && (await property(name, 'readonly')) === 'on');
     if (!isSealed) return mountDevice(await showZvol(name), path, mountOptionsOf(this.pool, volume));
     await this.hide(path);
@@ -136,7 +136,7 @@ export class ZfsFiles extends ZfsTrees {
 
   /** Freezing empties the journal. One process also thaws, so that a crash of the daemon leaves nothing frozen. */
   protected override async flush(path: string): Promise<void> {
-    if (inSnapshots(this.pool, path) || !(await this.isZvol(this.find(path))) || !(await isMountPoint(path))) return;
+    if (inSnapshots(this.pool, path) || !(await this.isZvol(await this.find(path))) || !(await isMountPoint(path))) return;
     await runOk(['flock', this.pool.path, 'sh', '-c', 'fsfreeze --freeze "$0" && fsfreeze --unfreeze "$0"', path]);
   }
 

@@ -25,14 +25,14 @@ export class ZfsLimits implements TreeLimits {
     const device = await this.trees.deviceAt(path);
     if (device !== undefined) {
       if (before !== undefined) requireUnchanged(before.config, volume.config, ['block.filesystem', 'zfs.blocksize']);
-      await reserveZvol(this.trees.find(path), this.pool, volume, before);
+      await reserveZvol(await this.trees.find(path), this.pool, volume, before);
       return remountDevice(device, path, mountOptionsOf(this.pool, before), mountOptionsOf(this.pool, volume));
     }
     const changed = (key: string): boolean => before !== undefined && isChanged(before.config, volume.config, key);
     if (changed('zfs.use_refquota') || changed('zfs.reserve_space')) await this.limit(path, await this.limitOf(path), volume);
     const blockBytes = parseByteSize(settingOf(this.pool, volume, 'zfs.blocksize'));
-    if (blockBytes > 0) await zfs('set', `recordsize=${blockBytes}`, this.trees.find(path));
-    else if (changed('zfs.blocksize')) await zfs('inherit', 'recordsize', this.trees.find(path));
+    if (blockBytes > 0) await zfs('set', `recordsize=${blockBytes}`, await this.trees.find(path));
+    else if (changed('zfs.blocksize')) await zfs('inherit', 'recordsize', await this.trees.find(path));
   }
 
   async limit(path: string, bytes: number | undefined, volume?: VolumeSpec): Promise<void> {
@@ -42,7 +42,7 @@ export class ZfsLimits implements TreeLimits {
     const [prefix, other] = this.isSet('zfs.use_refquota', volume) ? ['ref', ''] : ['', 'ref'];
     const reserved = this.isSet('zfs.reserve_space', volume) ? size : 'none';
     const settings = [`${other}quota=none`, `${other}reservation=none`, `${prefix}quota=${size}`, `${prefix}reservation=${reserved}`];
-    const { exitCode, stderr } = await run(['zfs', 'set', ...settings, this.trees.find(path)]);
+    const { exitCode, stderr } = await run(['zfs', 'set', ...settings, await this.trees.find(path)]);
     if (exitCode === 0) return;
     throw stderr.includes('less than current used')
       ? tooSmall(bytes ?? 0)
@@ -50,7 +50,7 @@ export class ZfsLimits implements TreeLimits {
   }
 
   async limitOf(path: string): Promise<number | undefined> {
-    const limits = (await property(this.trees.find(path), 'quota,refquota,volsize'))
+    const limits = (await property(await this.trees.find(path), 'quota,refquota,volsize'))
       .split('\n')
       .filter((value) => value !== NONE && value !== '-');
     return limits[0] === undefined ? undefined : Number(limits[0]);
@@ -58,7 +58,7 @@ export class ZfsLimits implements TreeLimits {
 
   async exclusiveBytes(path: string): Promise<number | undefined> {
     const isWithoutSnapshots = !inSnapshots(this.pool, path) && this.isSet('zfs.use_refquota', storedAt(this.pool, path));
-    return Number(await property(this.trees.find(path), isWithoutSnapshots ? 'referenced' : 'used'));
+    return Number(await property(await this.trees.find(path), isWithoutSnapshots ? 'referenced' : 'used'));
   }
 
   private isSet(key: string, volume: VolumeSpec | undefined): boolean {

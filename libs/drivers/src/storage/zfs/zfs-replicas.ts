@@ -27,7 +27,7 @@ export class ZfsReplicas implements NativeReplicas {
 
   /** In block mode the files are sent by rsync. */
   async seal(pool: PoolSpec, tree: VolumeRef): Promise<void> {
-    const dataset = datasetOf(pool, tree);
+    const dataset = await datasetOf(pool, tree);
     if ((await property(dataset, 'type')) === 'filesystem') await zfs('set', 'readonly=on', dataset);
   }
 
@@ -45,14 +45,14 @@ export class ZfsReplicas implements NativeReplicas {
     if (base !== undefined) await this.freeAncestors(pool, base);
     const origin = base === undefined ? undefined : await requireSnapshot(pool, base);
     const staged = stagingPath(pool.path, 'receive');
-    const dataset = files.find(staged);
+    const dataset = await files.find(staged);
     try {
-      makePlace(staged);
+      await makePlace(staged);
       await zfs('create', '-p', dirname(dataset));
       await receiveStream(receiveCommand(`${dataset}@${REPLICA_SNAPSHOT}${randomName()}`, origin), () => order.channel.input(), order);
       await zfs('set', 'readonly=on', dataset);
       await files.adopt(staged);
-      await trees.move(staged, freeVolumePath(pool, tree));
+      await trees.move(staged, await freeVolumePath(pool, tree));
     } catch (error) {
       await trees.discard(staged);
       throw error;
@@ -63,7 +63,7 @@ export class ZfsReplicas implements NativeReplicas {
   async freeAncestors(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     const path = volumePath(pool, volume);
     for (const { trees, placeOf } of partsOf(mountedPool(pool), volume)) {
-      const dataset = trees.find(placeOf(path));
+      const dataset = await trees.find(placeOf(path));
       const origin = (await listBelow(dataset, 'filesystem,volume'))[0]?.origin ?? '';
       // A captured tree must keep its origin, and an image must keep its snapshot for its other clones.
       const isOfCopy = isReplicaName(volume.diskName) && isTemporary(origin) && (await snapshotOf(pool, volume)) !== origin;
@@ -74,11 +74,11 @@ export class ZfsReplicas implements NativeReplicas {
   }
 }
 
-const datasetOf = (pool: PoolSpec, tree: VolumeRef): string => mountedPool(pool).files.find(volumePath(pool, tree));
+const datasetOf = (pool: PoolSpec, tree: VolumeRef): Promise<string> => mountedPool(pool).files.find(volumePath(pool, tree));
 
 /** The snapshot that has exactly the content of a read-only tree. */
 async function snapshotOf(pool: PoolSpec, tree: VolumeRef): Promise<string | undefined> {
-  const [own, ...below] = await listBelow(datasetOf(pool, tree));
+  const [own, ...below] = await listBelow(await datasetOf(pool, tree));
   if (own === undefined || own.isZvol || (await property(own.name, 'readonly')) !== 'on') return undefined;
   const received = below.findLast(({ name, isDoomed }) => !isDoomed && name.startsWith(`${own.name}@${REPLICA_SNAPSHOT}`));
   return received?.name ?? (own.origin.includes('@') ? own.origin : undefined);

@@ -12,8 +12,9 @@ import { pipeStream, receiveStream, sendStream } from '../transport/stream-progr
 import type { ReceiveOrder, SendOrder, TransferType } from '../transport/volume-transfer.js';
 import type { NativeStreams, TreeParts } from '../tree-driver/tree-parts.js';
 import { createReadStream, createWriteStream } from '../../host/lanes/streams.js';
-import { existsSync, lstatSync } from '../../host/lanes/blocking.js';
-import { mkdir, readFile, rename, rm, writeFile } from '../../host/lanes/files.js';
+import { isPresent, lstat, mkdir, readFile, rm } from '../../host/lanes/files.js';
+import { change, runStep } from '../../host/lanes/steps.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { type ReceivePlan, receiveStreams } from './receive-streams.js';
 import { headerOf, partsOf, type StreamId, withStreams } from './send-streams.js';
 import { difference, parseHeader, refreshAnswer } from './stream-header.js';
@@ -112,7 +113,7 @@ export class ZfsStreams implements NativeStreams {
   private readFiles(pool: PoolSpec, volume: VolumeSpec, { snapshots, folder, signal }: ReceiveRequest): Promise<void> {
     const feed: ReceivePlan['feed'] = async (stream, command) => {
       const name = fileName(volume.type, stream);
-      if (!existsSync(join(folder, name))) throw invalid(`Could not find "backup/${name}"`);
+      if (!(await isPresent(join(folder, name)))) throw invalid(`Could not find "backup/${name}"`);
       await receiveStream(command, () => createReadStream(join(folder, name)), { signal });
     };
     return this.receivePlan(pool, volume, { snapshots, wanted: snapshots, refresh: false, feed });
@@ -142,13 +143,16 @@ async function overlay(directory: string, files: Readonly<Record<string, string>
   const former: { readonly path: string; readonly content: Buffer | undefined }[] = [];
   const replace = async (path: string, content: Buffer | string | undefined): Promise<void> => {
     if (content === undefined) return rm(path, { force: true });
-    await rm(`${path}.export`, { force: true });
-    await writeFile(`${path}.export`, content, { mode: 0o400, flag: 'wx' });
-    await rename(`${path}.export`, path);
+    const aside = `${path}.export`;
+    await runStep(
+      change.rm(aside, { force: true }),
+      change.writeFile(aside, content, { mode: 0o400, flag: 'wx' }),
+      change.rename(aside, path),
+    );
   };
   for (const [name, content] of Object.entries(files)) {
     const path = join(directory, name);
-    former.push({ path, content: lstatSync(path, { throwIfNoEntry: false })?.isFile() === true ? await readFile(path) : undefined });
+    former.push({ path, content: (await ifPresent(lstat(path)))?.isFile() === true ? await readFile(path) : undefined });
     await replace(path, content);
   }
   return async () => {

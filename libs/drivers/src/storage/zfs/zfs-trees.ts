@@ -7,14 +7,15 @@ import { mountFileSystem } from '../../host/disks/mount.js';
 import { commandLine, namesOf } from '../trees/foreign-objects.js';
 import { type OnProblem, run } from '../programs/programs.js';
 import type { CopySource, VolumeSpec } from '../contract/specs.js';
-import { isMountPoint, makePlace, removePlace, unmountPlace } from '../block/mounted-places.js';
+import { isMountPoint, makePlace, movePlace, removePlace, unmountPlace } from '../block/mounted-places.js';
 import type { Copier } from '../trees/tree-copy.js';
 import { removeTree } from '../trees/tree-removal.js';
 import type { FileTrees, ForeignObject, ForeignSearch } from '../trees/trees.js';
 import { settingOf } from '../config/volume-config.js';
 import { FOLDERS, FORMER, inSnapshots, type PlacedPool, sourcePath, storedAt } from '../layout/volume-layout.js';
-import { chmodSync, existsSync, readdirSync, renameSync, rmdirSync } from '../../host/lanes/blocking.js';
-import { readdir } from '../../host/lanes/files.js';
+import { chmod, isPresent, readdir, rmdir } from '../../host/lanes/files.js';
+import { change, completeStep } from '../../host/lanes/steps.js';
+import { matching } from '../trees/matching.js';
 import {
   COPY_SNAPSHOT,
   type Dataset,
@@ -85,7 +86,7 @@ export class ZfsTrees implements FileTrees {
   }
 
   async hasChildren(path: string): Promise<boolean> {
-    return this.hasDelegated && (await listBelow(datasetPart(this.find(path)), 'filesystem,volume')).length > 1;
+    return this.hasDelegated && (await listBelow(datasetPart(await this.find(path)), 'filesystem,volume')).length > 1;
   }
 
   /** Whether a snapshot in this directory is a dataset of its own. */
@@ -98,7 +99,7 @@ export class ZfsTrees implements FileTrees {
     const options = blockSize > 0 ? ['-o', `recordsize=${blockSize}`] : [];
     await zfs('create', '-p', ...MOUNTING, ...options, this.datasetOf(path));
     await this.mount(path);
-    chmodSync(path, 0o700);
+    await chmod(path, 0o700);
   }
 
   makeApart(path: string, volume?: VolumeSpec): Promise<void> {
@@ -148,12 +149,12 @@ export class ZfsTrees implements FileTrees {
     if (!isOwn || target.kind !== 'snapshot' || !target.native.startsWith(`${this.datasetOf(sourcePath(source))}@`)) return false;
     await this.flush(sourcePath(source));
     await zfs('snapshot', '-r', target.native);
-    makePlace(path);
+    await makePlace(path);
     return true;
   }
 
   async seal(path: string): Promise<void> {
-    const dataset = this.find(path);
+    const dataset = await this.find(path);
     // Those of stock Incus' images stay as they are: nobody writes to them either.
     if (dataset.includes('@') || keptAs(this.pool, path).kind === 'tree') return;
     await zfs('set', 'readonly=on', dataset);
@@ -180,8 +181,8 @@ export class ZfsTrees implements FileTrees {
   }
 
   /** Mounts what belongs to a path, which is made where it is missing. */
-  mount(path: string, volume?: VolumeSpec): Promise<void> {
-    return this.mountDataset(this.find(path), path, volume);
+  async mount(path: string, volume?: VolumeSpec): Promise<void> {
+    return this.mountDataset(await this.find(path), path, volume);
   }
 
   /** As {@link mount}, for a dataset that was just cloned or received. */
@@ -190,7 +191,7 @@ export class ZfsTrees implements FileTrees {
   }
 
   async mountDataset(name: string, path: string, _volume?: VolumeSpec): Promise<void> {
-    makePlace(path);
+    await makePlace(path);
     try {
       await mountFileSystem(name, path, 'zfs');
     } catch (error) {
@@ -227,7 +228,7 @@ export class ZfsTrees implements FileTrees {
   async move(from: string, to: string, volume?: VolumeSpec): Promise<void> {
     const [source, target] = [keptAs(this.pool, from), keptAs(this.pool, to)];
     if (source.kind === 'snapshots' && target.kind === 'snapshots') return this.moveSnapshots(from, to);
-    const dataset = this.find(from);
+    const dataset = await this.find(from);
     await this.hide(from);
     const isNative = dataset.includes('@');
     if (source.kind === 'tree') await this.unmountSnapshots(from);
@@ -240,8 +241,7 @@ export class ZfsTrees implements FileTrees {
       throw error;
     }
     if (this.own.delete(from) || (target.kind === 'snapshot' && !isNative)) this.own.add(to);
-    rmdirSync(from);
-    makePlace(to);
+    await movePlace(from, to);
     // Snapshots are mounted on demand.
     if (target.kind === 'tree') await this.mount(to, volume ?? storedAt(this.pool, to) ?? storedAt(this.pool, from));
     if (dirname(from) === join(this.pool.path, FORMER)) await this.dropDoubles(to);
@@ -249,8 +249,9 @@ export class ZfsTrees implements FileTrees {
 
   async foreignObjects(paths: readonly string[], { restored, setsAside = false }: ForeignSearch): Promise<ForeignObject[]> {
     if (setsAside) return [];
-    const names = new Set(paths.map((path) => this.find(path)));
-    const base = restored !== undefined && this.isCloned ? this.find(restored) : undefined;
+    const names = new Set<string>();
+    for (const path of paths) names.add(await this.find(path));
+    const base = restored !== undefined && this.isCloned ? await this.find(restored) : undefined;
     // Before the snapshot is copied, so that no plaintext reaches the disk.
     if (restored !== undefined) for (const name of names) await requirePoolKey(this.pool, name);
     const keeping = commandLine('zfs', 'set', `${FOREIGN_POLICY}=keep`, rootOf(this.pool));
@@ -263,7 +264,10 @@ export class ZfsTrees implements FileTrees {
       const since = listed.find((one) => one.name === base)?.txg ?? 0;
       const isAffected = (one: Dataset): boolean => one.txg > since && (name === dataset || labelPart(one.name) === labelPart(name));
       // The operator gave these a name of ours.
-      const lookAlikes = listed.filter((one) => one.name.includes('@') && isAffected(one) && !one.isDoomed && this.lacksPlace(one.name));
+      const lookAlikes = await matching(
+        listed,
+        async (one) => one.name.includes('@') && isAffected(one) && !one.isDoomed && (await this.lacksPlace(one.name)),
+      );
       objects.push(...lookAlikes.map((one) => foreignDataset(one.name)));
       const found = foreignIn(this.pool, listed, since).filter((one) => name === dataset || isAffected(one));
       if (found.length === 0 || (await this.keepsForeign())) continue;
@@ -273,12 +277,12 @@ export class ZfsTrees implements FileTrees {
   }
 
   async asForeign(path: string): Promise<ForeignObject[]> {
-    const name = await firstOf(this.find(path));
+    const name = await firstOf(await this.find(path));
     return name === undefined || (await this.isDelegated(datasetPart(name))) ? [] : [foreignDataset(name)];
   }
 
   async carrySettings(former: string, path: string): Promise<void> {
-    const [before, dataset] = [this.find(former), this.find(path)];
+    const [before, dataset] = [await this.find(former), await this.find(path)];
     await requirePoolKey(this.pool, before);
     await carryProperties(before, dataset);
     // A restored dataset takes over the snapshots and holds that the container has left.
@@ -310,21 +314,21 @@ export class ZfsTrees implements FileTrees {
     return !isFalse(wish) && wish !== 'rebase';
   }
 
-  private lacksPlace(snapshot: string): boolean {
+  private async lacksPlace(snapshot: string): Promise<boolean> {
     const place = pathOf(this.pool, snapshot);
-    return place !== undefined && !existsSync(place);
+    return place !== undefined && !(await isPresent(place));
   }
 
   async discard(path: string): Promise<void> {
-    if (!existsSync(path)) return;
-    const dataset = this.find(path);
+    if (!(await isPresent(path))) return;
+    const dataset = await this.find(path);
     const origin = this.own.has(path) ? await property(dataset, 'origin') : '';
     await this.hide(path);
     if (dirname(path) === join(this.pool.path, FORMER)) await this.rescueSnapshots(path, dataset);
     else if (!dataset.includes('@')) await this.giveBack(path, dataset);
     await (dataset.includes('@') ? this.destroySnapshot(dataset) : this.destroy(dataset));
     // A staged path without a dataset is a plain directory.
-    if (readdirSync(path).length === 0) rmdirSync(path);
+    if ((await readdir(path)).length === 0) await rmdir(path);
     else await removeTree(path);
     if (origin.includes(`@${KEPT_SNAPSHOT}`)) await this.destroySnapshot(origin);
     // The directory of a volume's snapshots goes with the last of them.
@@ -332,12 +336,12 @@ export class ZfsTrees implements FileTrees {
   }
 
   /** The dataset at a path, or the snapshot of one. */
-  find(path: string): string {
+  async find(path: string): Promise<string> {
     const kept = keptAs(this.pool, path);
     if (kept.kind === 'tree') return kept.dataset;
     if (kept.kind === 'snapshots' || this.own.has(path)) return kept.own;
     const volume = join(dirname(dirname(path)).replace(/-snapshots$/, ''), basename(dirname(path)));
-    return existsSync(this.formerOf(volume)) ? kept.former : kept.native;
+    return (await isPresent(this.formerOf(volume))) ? kept.former : kept.native;
   }
 
   /** Where the former content of a volume waits for the end of a restore. */
@@ -410,7 +414,7 @@ export class ZfsTrees implements FileTrees {
 
   /** Runs `work` with a snapshot of what lies at a path; one that is made for it goes afterwards, or with its last clone. */
   async withSnapshot(path: string, work: (snapshot: string) => Promise<void>): Promise<void> {
-    const dataset = this.find(path);
+    const dataset = await this.find(path);
     if (dataset.includes('@')) return work(dataset);
     const snapshot = `${dataset}@${COPY_SNAPSHOT}${randomName()}`;
     await this.flush(path);
@@ -423,7 +427,7 @@ export class ZfsTrees implements FileTrees {
   }
 
   async cloneSnapshot(snapshot: string, path: string): Promise<void> {
-    makePlace(path);
+    await makePlace(path);
     await this.cloneDataset(snapshot, this.datasetOf(path));
     await this.mountNew(path);
   }
@@ -441,7 +445,7 @@ export class ZfsTrees implements FileTrees {
 
   private async receive(snapshot: string, path: string, signal: AbortSignal, base?: string): Promise<void> {
     const dataset = this.datasetOf(path);
-    makePlace(path);
+    await makePlace(path);
     await transferDataset(snapshot, dataset, signal, { base });
     await zfs('destroy', '-r', `${dataset}@${labelPart(snapshot)}`);
     await this.adopt(path);
@@ -468,7 +472,7 @@ export class ZfsTrees implements FileTrees {
       this.own.delete(path);
       this.own.add(join(to, basename(path)));
     }
-    renameSync(from, to);
+    await completeStep(change.rename(from, to));
   }
 
   /**
@@ -483,7 +487,7 @@ export class ZfsTrees implements FileTrees {
     await promote(volume, former);
     for (const { name: snapshot } of await listBelow(former, 'snapshot')) {
       const own = snapshot.split(`${former}@snapshot-`)[1];
-      if (own === undefined || !existsSync(join(places, own))) continue;
+      if (own === undefined || !(await isPresent(join(places, own)))) continue;
       // A refresh has sent it again.
       if ((await firstOf(`${volume}@${labelPart(snapshot)}`)) !== undefined) continue;
       await this.cloneDataset(snapshot, this.datasetOf(join(places, own)), '-o', 'readonly=on');
@@ -494,14 +498,14 @@ export class ZfsTrees implements FileTrees {
   /** A restore that is undone may have taken snapshots with it. */
   private async giveBack(path: string, volume: string): Promise<void> {
     const former = this.formerOf(path);
-    if (!existsSync(former)) return;
+    if (!(await isPresent(former))) return;
     await promote(this.datasetOf(former), volume);
   }
 
   /** Snapshots that became datasets of their own for a restore that was undone, and the places of those that a refresh brought. */
   private async dropDoubles(volume: string): Promise<void> {
     const places = join(`${dirname(volume)}-snapshots`, basename(volume));
-    if (!existsSync(places)) return;
+    if (!(await isPresent(places))) return;
     for (const name of await readdir(places)) {
       const place = join(places, name);
       const kept = keptAs(this.pool, place);

@@ -8,8 +8,8 @@ import { ifPresent } from '../../host/files/if-present.js';
 import { run } from '../../host/programs/process.js';
 import type { PoolSpec, VolumeSpec } from '../contract/specs.js';
 import { settingOf } from '../config/volume-config.js';
-import { existsSync } from '../../host/lanes/blocking.js';
-import { realpath } from '../../host/lanes/files.js';
+import { isPresent, realpath } from '../../host/lanes/files.js';
+import { matching } from '../trees/matching.js';
 import { lines, property, zfs } from './datasets.js';
 import { loadKey } from './encryption.js';
 
@@ -52,15 +52,15 @@ export const roundedSize = async (dataset: string, bytes: number): Promise<numbe
   wholeBlocks(bytes, Number(await property(dataset, 'volblocksize')));
 
 export async function resizeZvol(dataset: string, device: string, bytes: number): Promise<void> {
-  if (bytesOf(device) === bytes) return;
+  if ((await bytesOf(device)) === bytes) return;
   await zfs('set', `volsize=${bytes}`, dataset);
-  await until('the new size of a disk', async () => bytesOf(device) === bytes || undefined);
+  await until('the new size of a disk', async () => (await bytesOf(device)) === bytes || undefined);
 }
 
 /** Makes the device of a ZFS volume or its snapshot appear. @returns the device node */
 export async function showZvol(name: string): Promise<string> {
   const device = deviceOf(name);
-  if (!existsSync(device)) {
+  if (!(await isPresent(device))) {
     const [dataset = '', snapshot] = name.split('@');
     if (snapshot !== undefined) await zfs('set', 'snapdev=visible', dataset);
     const [mode, keyStatus] = lines(await property(dataset, 'volmode,keystatus'));
@@ -81,7 +81,7 @@ const NAMERS = ['/usr/lib/udev/zvol_id', '/lib/udev/zvol_id'];
  * before. @returns the device itself, which a disk keeps as long as it is visible; undefined: not yet
  */
 async function deviceNamed(name: string): Promise<string | undefined> {
-  const program = NAMERS.find((file) => existsSync(file));
+  const [program] = await matching(NAMERS, isPresent);
   if (program === undefined) throw new Fault('unavailable', 'The program zvol_id is missing, which belongs to the tools of ZFS');
   const device = await ifPresent(realpath(deviceOf(name)));
   if (device === undefined) return undefined;

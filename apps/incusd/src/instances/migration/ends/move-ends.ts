@@ -102,7 +102,7 @@ export class MoveEnds {
     });
     await this.resumeOrEndVm(volume, end, isHere);
     await this.followExports(record);
-    if (belongsHere) this.volumes.link(volume);
+    if (belongsHere) await this.volumes.link(volume);
     else if (isElsewhere && this.volumes.isShared(volume)) await this.volumes.release(volume);
     else if (!isLeft) await this.volumes.remove(volume);
     if (end === 'departure' && !isHere) await this.backups.removeAll(instancePlace(volume.key));

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { invalid } from '@incus/base/fault.js';
-import { closeDescriptor, openDescriptor } from '../../../host/files/descriptors.js';
 import type { DiskSpec } from '../../spec/disk.js';
 import type { LiveOrder, LocalCopyOrder } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -16,9 +15,9 @@ import { diskNode } from '../devices/qemu-disks.js';
 import { nodeName, otherNode } from '../options/qemu-names.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
 import { ifPresent } from '../../../host/files/if-present.js';
-import { flushFile } from '../../../disk/flush-file.js';
 import { type ReadyDisk, readyDisk } from '../devices/ready-disk.js';
-import { constants, readdir, readlink, realpath, stat } from '../../../host/lanes/files.js';
+import { constants, readdir, readlink, realpath, stat, syncPath } from '../../../host/lanes/files.js';
+import { giveFile } from './give-file.js';
 
 /** Moves the disks of a running VM to a different pool on the same member. QEMU writes to both copies until the daemon chooses one. */
 
@@ -94,7 +93,7 @@ export async function copyDisks(monitor: QmpClient, mirrors: Mirrors, after: VmS
   }
   for (const connect of joinLater) await connect();
   // Writes that the guest saw completed must survive a power cut.
-  await Promise.all(disks.map(({ disk }) => flushFile(disk.path)));
+  await Promise.all(disks.map(({ disk }) => syncPath(disk.path)));
 }
 
 /**
@@ -141,16 +140,12 @@ async function addOtherNode(
   const isDirect = disk.spec.cache === 'none' && disk.canBypassCache;
   const size = await bytesOfNode(monitor, device);
   const isLarger = (await bytesOfDisk(disk.path)) > size;
-  const file = await openDescriptor(disk.path, constants.O_RDWR | (isDirect ? constants.O_DIRECT : 0));
-  try {
-    const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: target });
-    const { 'node-name': _, ...whole } = diskNode({ ...disk, path: `/dev/fdset/${set}` });
-    // QEMU mirrors only to a target of the same size. The guest sees the rest of a larger one after its next start.
-    const options = isLarger ? { driver: 'raw', size, file: whole, cache: whole['cache'], discard: 'unmap' } : whole;
-    await monitor.run('blockdev-add', { ...options, 'node-name': target });
-  } finally {
-    await closeDescriptor(file);
-  }
+  const set = await giveFile(monitor, disk.path, constants.O_RDWR | (isDirect ? constants.O_DIRECT : 0), target);
+  const { 'node-name': _, ...whole } = diskNode({ ...disk, path: `/dev/fdset/${set}` });
+  // QEMU mirrors only to a target of the same size. The guest sees the rest of a larger one after its next start.
+  const options = isLarger ? { driver: 'raw', size, file: whole, cache: whole['cache'], discard: 'unmap' } : whole;
+  await monitor.run('blockdev-add', { ...options, 'node-name': target });
+
   return { device, target };
 }
 

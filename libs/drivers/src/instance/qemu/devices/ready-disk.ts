@@ -1,8 +1,8 @@
 import { Fault } from '@incus/base/fault.js';
-import { flushFile } from '../../../disk/flush-file.js';
 import type { DiskSpec } from '../../spec/disk.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
-import { constants, open, stat } from '../../../host/lanes/files.js';
+import { constants, open, stat, syncPath } from '../../../host/lanes/files.js';
+import { isLaneFault } from '../../../host/lanes/lane.js';
 
 /** A disk with what the driver found out about its source. */
 export interface ReadyDisk {
@@ -19,6 +19,8 @@ export async function readyDisk(spec: DiskSpec, made?: string): Promise<ReadyDis
   const path = made ?? ('path' in spec.source ? spec.source.path : undefined);
   if (path === undefined) throw new Fault('invalid', `Device "${spec.device}" cannot be added while the instance runs`);
   const found = await stat(path).catch((cause: NodeJS.ErrnoException) => {
+    if (isLaneFault(cause)) throw cause;
+
     throw new Fault(
       'invalid',
       `Failed to start device "${spec.device}": ${cause.code === 'ENOENT' ? 'its source is missing' : cause.message}`,
@@ -38,8 +40,8 @@ async function canBypassCache(path: string): Promise<boolean> {
   }
 }
 
-/** As {@link flushFile}, for the disks of these devices. */
+/** As {@link syncPath}, for the disks of these devices. */
 export async function flushDisks({ disks }: Pick<VmSpec, 'disks'>, devices: readonly string[]): Promise<void> {
   const paths = disks.flatMap(({ device, source }) => (devices.includes(device) && 'path' in source ? [source.path] : []));
-  await Promise.all(paths.map(flushFile));
+  await Promise.all(paths.map(syncPath));
 }

@@ -3,12 +3,11 @@ import { createPrivateKey, randomInt, X509Certificate } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { flushFile } from '../../../disk/flush-file.js';
 import { findProgram } from '../../../host/programs/find-program.js';
 import { run } from '../../../host/programs/process.js';
 import type { TpmAuthority } from '../../spec/instance-spec.js';
 import { copySmallTree } from '../../../host/lanes/copy-tree.js';
-import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from '../../../host/lanes/files.js';
+import { mkdir, mkdtemp, readdir, rename, rm, syncPath, writeFile } from '../../../host/lanes/files.js';
 
 const CERTIFICATE = 'instances.tpm.platform_cert';
 const KEY = 'instances.tpm.platform_key';
@@ -49,7 +48,7 @@ export async function provisionTpm(folder: string, authority: TpmAuthority, runF
     if (exitCode !== 0) throw new Fault('internal', `Failed to create the certificates of the TPM: ${(stderr || stdout).trim()}`);
     await rm(next, { recursive: true, force: true });
     await copySmallTree(state, next);
-    for (const name of await readdir(next)) await flushFile(join(next, name));
+    for (const name of await readdir(next)) await syncPath(join(next, name));
     await rename(next, folder);
   } finally {
     for (const path of [settings, state, next]) await rm(path, { recursive: true, force: true });

@@ -8,9 +8,9 @@ import { refuseWrappedDisks, refuseWrappedFile } from './wrapped-disks.js';
 const directory = mkdtempSync(join(tmpdir(), 'incus-ts-wrapped-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test('a fixed VHD is refused as a new disk, and keeps working as a configured one', () => {
+test('a fixed VHD is refused as a new disk, and keeps working as a configured one', async () => {
   const path = join(directory, 'disk.vhd');
   writeFileSync(path, Buffer.concat([Buffer.alloc(4096), Buffer.from('conectix'.padEnd(512))]));
-  expect(() => refuseWrappedFile('data', path)).toThrow('it is a vhd file');
-  expect(() => refuseWrappedDisks([disk('data', { source: { path } })])).not.toThrow();
+  await expect(refuseWrappedFile('data', path)).rejects.toThrow('it is a vhd file');
+  await expect(refuseWrappedDisks([disk('data', { source: { path } })])).resolves.toBeUndefined();
 });

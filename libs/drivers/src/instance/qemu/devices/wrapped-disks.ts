@@ -1,8 +1,9 @@
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { detectDiskFormatSync } from '../../../image/disks/disk-format.js';
+import { formatOfHostFile } from '../../../image/disks/disk-format.js';
 import type { DiskSpec } from '../../spec/disk.js';
-import { statSync } from '../../../host/lanes/blocking.js';
+import { stat } from '../../../host/lanes/files.js';
+import { ifPresent } from '../../../host/files/if-present.js';
 
 /**
  * Refuses a file of the host in qcow2 or a similar format: the guest would see its bytes, and destroy it with the first write.
@@ -10,8 +11,8 @@ import { statSync } from '../../../host/lanes/blocking.js';
  * Block devices are not examined.
  * @throws Fault `invalid`
  */
-export function refuseWrappedFile(device: string, path: string, options?: { readonly withFooter: boolean }): void {
-  const format = statSync(path, { throwIfNoEntry: false })?.isFile() === true ? detectDiskFormatSync(path, options) : undefined;
+export async function refuseWrappedFile(device: string, path: string, options?: { readonly withFooter: boolean }): Promise<void> {
+  const format = (await ifPresent(stat(path)))?.isFile() === true ? await formatOfHostFile(path, options) : undefined;
   if (format === undefined) return;
   throw invalid(
     `Disk ${quote(device)} cannot use ${quote(path)}: it is a ${format} file, and only raw files can be attached. Convert it with "incus storage volume import POOL FILE NAME", and attach that volume. If it is a raw disk whose guest wrote this header, attach it as a loop device`,
@@ -22,7 +23,7 @@ export function refuseWrappedFile(device: string, path: string, options?: { read
  * As {@link refuseWrappedFile}, for disks that are configured already. Volumes of pools are always raw, whatever their guests wrote,
  * and a fixed VHD works as a raw disk.
  */
-export function refuseWrappedDisks(disks: readonly DiskSpec[]): void {
+export async function refuseWrappedDisks(disks: readonly DiskSpec[]): Promise<void> {
   for (const { device, source, isOwn, isVolume } of disks)
-    if ('path' in source && isOwn !== true && isVolume !== true) refuseWrappedFile(device, source.path, { withFooter: false });
+    if ('path' in source && isOwn !== true && isVolume !== true) await refuseWrappedFile(device, source.path, { withFooter: false });
 }

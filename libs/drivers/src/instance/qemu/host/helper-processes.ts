@@ -62,7 +62,9 @@ export class HelperProcesses {
   /** Starts swtpm, which is connected already: it has the socket as descriptor 3. @param cwd The directory with its state. */
   async startConnected(device: string, argv: readonly [string, ...string[]], cwd: string, socket: number): Promise<void> {
     const confined = await this.confinement.tpm(argv, cwd);
-    await this.run(device, confined, join(this.folder, `${this.socketOf(device)}.log`), { cwd, descriptors: [socket] });
+    // A spawn waits until the child has entered its directory, and this one is in a pool.
+    const log = join(this.folder, `${this.socketOf(device)}.log`);
+    await this.run(device, ['env', `--chdir=${cwd}`, ...confined], log, { cwd: this.folder, descriptors: [socket] });
   }
 
   private async run(

@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
-import { closeDescriptor, openDescriptor } from '../../../host/files/descriptors.js';
 import { descriptorOf } from '../../../host/sockets/peer-credentials.js';
 import type { DeviceChanges } from '../../spec/device-changes.js';
 import { bytesOfDisk } from '../../../disk/disk-file.js';
@@ -28,6 +27,7 @@ import { expectingRelease } from '../devices/lost-disks.js';
 import { refuseWrappedDisks } from '../devices/wrapped-disks.js';
 import { closeSync, openSync } from '../../../host/lanes/blocking.js';
 import { constants } from '../../../host/lanes/files.js';
+import { giveFile } from '../block/give-file.js';
 
 /** Time for a guest to let go of a device, in milliseconds. Linux takes up to six seconds; one without a system never does. */
 const UNPLUG_WAIT_MS = 60_000;
@@ -57,11 +57,8 @@ export class Hotplug {
     const { spec, path, canBypassCache } = disk;
     const address = needsPort(spec) ? await this.freePort(spec.device) : undefined;
     const isDirect = spec.cache === 'none' && canBypassCache;
-    const file = await openDescriptor(
-      path,
-      (isReadonly(spec) ? constants.O_RDONLY : constants.O_RDWR) | (isDirect ? constants.O_DIRECT : 0),
-    );
-    const set = await this.give(file, nodeName(spec.device));
+    const flags = (isReadonly(spec) ? constants.O_RDONLY : constants.O_RDWR) | (isDirect ? constants.O_DIRECT : 0);
+    const set = await giveFile(this.monitor, path, flags, nodeName(spec.device));
     try {
       await this.monitor.run('blockdev-add', diskNode({ ...disk, path: `/dev/fdset/${set}` }));
       const thread = ioThread(spec);
@@ -155,7 +152,7 @@ export class Hotplug {
   }
 
   async addUsb(spec: UsbSpec): Promise<void> {
-    const set = await this.give(openSync(spec.path, 'r+'), usbId(spec));
+    const set = await giveFile(this.monitor, spec.path, constants.O_RDWR, usbId(spec));
     try {
       await this.addDevice(usbDevice(spec, `/dev/fdset/${set}`));
     } catch (error) {
@@ -274,15 +271,6 @@ export class Hotplug {
     return this.monitor.run('qom-list', { path });
   }
 
-  /** @returns The set of descriptors with the file. Closes ours. */
-  private async give(file: number, name: string): Promise<number> {
-    try {
-      return (await this.monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: name }))['fdset-id'];
-    } finally {
-      await closeDescriptor(file);
-    }
-  }
-
   private async removeNode(device: string): Promise<void> {
     const name = nodeName(device);
     const nodes = await blockNodes(this.monitor);
@@ -290,7 +278,7 @@ export class Hotplug {
     await this.removeFile(name);
   }
 
-  /** Makes QEMU close a file from {@link give}. */
+  /** Makes QEMU close a file from {@link giveFile}. */
   private removeFile(name: string): Promise<void> {
     return closeFiles(this.monitor, name);
   }
@@ -321,7 +309,7 @@ export async function changeDisks(
   ready: (disk: DiskSpec) => Promise<ReadyDisk>,
   undo: Undo,
 ): Promise<void> {
-  refuseWrappedDisks(added);
+  await refuseWrappedDisks(added);
   refuseSataHotplug([...removed, ...added]);
   for (const disk of removed) {
     undo.add(`attach ${disk.device} again`, async () => {

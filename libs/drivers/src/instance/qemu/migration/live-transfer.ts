@@ -117,7 +117,7 @@ export async function receiveState<T>(connection: Duplex, folder: string, use: (
   if (connection.destroyed) lose();
   connection.pipe(own);
   try {
-    return await use({ layout, descriptor: descriptorOf(other), isArriving: true, disks });
+    return await use({ layout, channel: descriptorOf(other), isArriving: true, disks });
   } catch (error) {
     // The other side would wait for ever.
     connection.destroy();

@@ -1,14 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { FIRST_VERSION, requireFormat, STORED_FORMATS } from '@incus/base/stored-formats.js';
-import { closeDescriptor, openDescriptor, readDescriptor, writeDescriptor } from '../../../host/files/descriptors.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { layoutOf, LayoutSchema, type VmLayout } from '../hardware/vm-layout.js';
 import type { QmpClient } from '../monitor/qmp-client.js';
-import { flushFile } from '../../../disk/flush-file.js';
 import { settingsOf, type StartSettings, StartSettingsSchema } from '../process/start-settings.js';
-import { closeSync, fstatSync, openSync, readSync } from '../../../host/lanes/blocking.js';
-import { constants, rm } from '../../../host/lanes/files.js';
+import { constants, type FileHandle, open, rm } from '../../../host/lanes/files.js';
+import { giveOpenFile } from '../block/give-file.js';
 
 /** Before QEMU's own data: a line of JSON, filled up with blanks. */
 export const HEADER_BYTES = 64 * 1024;
@@ -27,17 +25,21 @@ const LOOK_MS = 5;
 /** The name under which QEMU gets the file. */
 const FILE = 'qemu_state';
 
+/** A file, or the descriptor of a socket. */
+type MemoryChannel = FileHandle | number;
+
 /** A VM that was saved, or comes from another member. */
 export interface SavedState {
   readonly layout: VmLayout;
-  /** Of a file or socket that is at the beginning of QEMU's data. */
-  readonly descriptor: number;
+  /** It is at the beginning of QEMU's data. */
+  readonly channel: MemoryChannel;
   /** True for a live migration, whose source still exists. */
   readonly isArriving: boolean;
 }
 
 /** A VM that was saved to a file. */
 export interface StateFile extends SavedState {
+  readonly channel: FileHandle;
   readonly path: string;
   readonly settings: StartSettings;
 }
@@ -60,15 +62,15 @@ export async function writeThen(
   { path, signal, next }: { readonly path: string; readonly signal: AbortSignal; readonly next: () => Promise<void> },
 ): Promise<void> {
   await monitor.run('stop');
-  const descriptor = await openDescriptor(path, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW, 0o600);
+  const file = await open(path, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW, 0o600);
   try {
     try {
-      await writeDescriptor(descriptor, await headerOf(monitor, { settings: settingsOf(spec) }));
-      await sendMemory(monitor, descriptor, signal);
+      await file.writeFile(await headerOf(monitor, { settings: settingsOf(spec) }));
+      await sendMemory(monitor, file, signal);
+      await file.datasync();
     } finally {
-      await closeDescriptor(descriptor);
+      await file.close();
     }
-    await flushFile(path);
     await next();
   } catch (error) {
     await rm(path, { force: true });
@@ -80,35 +82,17 @@ export async function writeThen(
 const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 /** The caller closes it. @throws Fault `invalid` for a file that is not in our format */
-export async function openStateAsync(path: string): Promise<StateFile> {
-  const descriptor = await openDescriptor(path, READ_FLAGS);
+export async function openState(path: string): Promise<StateFile> {
+  const file = await open(path, READ_FLAGS);
   try {
-    const { buffer, bytesRead } = await readDescriptor(descriptor, Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES, null);
-    return stateFile(path, descriptor, buffer.toString('utf8', 0, bytesRead));
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES, null);
+    const header = buffer.toString('utf8', 0, bytesRead);
+    const settings = StartSettingsSchema.safeParse(parsed(header).settings).data ?? {};
+    return { layout: layoutIn(header), channel: file, isArriving: false, path, settings };
   } catch (error) {
-    await closeDescriptor(descriptor);
+    await file.close();
     throw error;
   }
-}
-
-/**
- * @public
- * @deprecated It blocks while the volume's pool is silent. Use {@link openStateAsync}.
- */
-export function openState(path: string): StateFile {
-  const descriptor = openSync(path, READ_FLAGS);
-  try {
-    const header = Buffer.alloc(HEADER_BYTES);
-    return stateFile(path, descriptor, header.toString('utf8', 0, readSync(descriptor, header)));
-  } catch (error) {
-    closeSync(descriptor);
-    throw error;
-  }
-}
-
-function stateFile(path: string, descriptor: number, header: string): StateFile {
-  const settings = StartSettingsSchema.safeParse(parsed(header).settings).data ?? {};
-  return { layout: layoutIn(header), descriptor, isArriving: false, path, settings };
 }
 
 export function layoutIn(header: string): VmLayout {
@@ -131,12 +115,12 @@ function parsed(text: string): { readonly format?: unknown; readonly layout?: un
 
 /**
  * Resolves when all is sent, with the guest paused.
- * @param descriptor A file or socket. @param beforeLast Called when the guest is paused, before its devices are sent.
+ * @param beforeLast Called when the guest is paused, before its devices are sent.
  * @throws Fault with QEMU's reason
  */
 export async function sendMemory(
   monitor: QmpClient,
-  descriptor: number,
+  channel: MemoryChannel,
   signal: AbortSignal,
   beforeLast?: () => Promise<void>,
 ): Promise<void> {
@@ -144,25 +128,26 @@ export async function sendMemory(
   await monitor.run('migrate-set-capabilities', {
     capabilities: [{ capability: 'pause-before-switchover', state: beforeLast !== undefined }],
   });
-  await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate', { uri }), beforeLast));
+  await handOver(monitor, channel, (uri) => migrated(monitor, signal, () => monitor.run('migrate', { uri }), beforeLast));
 }
 
 /** For a VM that was started to take it. @throws Fault with QEMU's reason */
-export async function receiveMemory(monitor: QmpClient, { descriptor, isArriving }: SavedState, signal: AbortSignal): Promise<void> {
+export async function receiveMemory(monitor: QmpClient, { channel, isArriving }: SavedState, signal: AbortSignal): Promise<void> {
   // The source can reactivate its disks until this QEMU runs.
   await monitor.run('migrate-set-capabilities', { capabilities: [{ capability: 'late-block-activate', state: isArriving }] });
-  await handOver(monitor, descriptor, (uri) => migrated(monitor, signal, () => monitor.run('migrate-incoming', { uri })));
+  await handOver(monitor, channel, (uri) => migrated(monitor, signal, () => monitor.run('migrate-incoming', { uri })));
 }
 
 /** Gives QEMU a socket or a file for the duration of `use`. QEMU 11 takes only sockets and pipes as `fd:`; before 10 that is the safe way. */
-async function handOver(monitor: QmpClient, descriptor: number, use: (uri: string) => Promise<void>): Promise<void> {
+async function handOver(monitor: QmpClient, channel: MemoryChannel, use: (uri: string) => Promise<void>): Promise<void> {
   // The running QEMU may be older than the installed one.
   const { qemu } = await monitor.run<{ readonly qemu: { readonly major: number } }>('query-version');
-  if (qemu.major < 10 || !fstatSync(descriptor).isFile()) {
-    await monitor.runWith(descriptor, 'getfd', { fdname: FILE });
+  if (qemu.major < 10 || typeof channel === 'number' || !(await channel.stat()).isFile()) {
+    const pass = (fd: number): Promise<unknown> => monitor.runWith(fd, 'getfd', { fdname: FILE });
+    await (typeof channel === 'number' ? pass(channel) : channel.lend(pass));
     return use(`fd:${FILE}`);
   }
-  const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(descriptor, 'add-fd', { opaque: FILE });
+  const set = await giveOpenFile(monitor, channel, FILE);
   try {
     await use(`file:/dev/fdset/${set},offset=${HEADER_BYTES}`);
   } finally {

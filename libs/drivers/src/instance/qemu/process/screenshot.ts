@@ -1,14 +1,13 @@
 import { join } from 'node:path';
 import type { QmpClient } from '../monitor/qmp-client.js';
-import { closeSync, openSync } from '../../../host/lanes/blocking.js';
-import { readFile, rm } from '../../../host/lanes/files.js';
+import { constants, readFile, rm } from '../../../host/lanes/files.js';
+import { giveFile } from '../block/give-file.js';
 
 /** What the guest shows now, as PNG. @param folder For a file that QEMU gets */
 export async function takeScreenshot(monitor: QmpClient, folder: string): Promise<Buffer> {
   const path = join(folder, `screen-${process.hrtime.bigint()}.png`);
-  const file = openSync(path, 'wx', 0o600);
   try {
-    const { 'fdset-id': set } = await monitor.runWith<{ readonly 'fdset-id': number }>(file, 'add-fd', { opaque: 'screenshot' });
+    const set = await giveFile(monitor, path, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 'screenshot');
     try {
       await monitor.run('screendump', { filename: `/dev/fdset/${set}`, format: 'png' });
     } finally {
@@ -16,7 +15,6 @@ export async function takeScreenshot(monitor: QmpClient, folder: string): Promis
     }
     return await readFile(path);
   } finally {
-    closeSync(file);
     await rm(path, { force: true });
   }
 }

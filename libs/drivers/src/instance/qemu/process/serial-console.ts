@@ -1,9 +1,11 @@
-import { Duplex } from 'node:stream';
+import { Duplex, Writable } from 'node:stream';
+import { Fault } from '@incus/base/fault.js';
 import { CONSOLE_LOG_MAX } from '../../console-log.js';
 import type { ConsoleSession } from '../../sessions.js';
-import { appendFileSync, renameSync, statSync } from '../../../host/lanes/blocking.js';
+import { appendFile, rename, stat } from '../../../host/lanes/files.js';
+import { ifPresent } from '../../../host/files/if-present.js';
 
-/** Output that a client does not read is dropped beyond this, in bytes: the guest does not wait for it. */
+/** Output that a client or the log does not take is dropped beyond this, in bytes: the guest does not wait for it. */
 const UNREAD_MAX = 1024 * 1024;
 
 /**
@@ -12,6 +14,9 @@ const UNREAD_MAX = 1024 * 1024;
  */
 export class SerialConsole {
   private readonly clients = new Set<Duplex>();
+  private readonly log = new Writable({
+    writev: (parts, done) => void this.append(Buffer.concat(parts.map(({ chunk }) => chunk as Buffer))).then(() => done(), done),
+  });
 
   constructor(
     private readonly port: Duplex,
@@ -52,18 +57,19 @@ export class SerialConsole {
   }
 
   private hear(chunk: Buffer): void {
-    this.log(chunk);
+    if (this.log.writableLength < UNREAD_MAX) this.log.write(chunk);
     for (const client of this.clients) if (client.readableLength < UNREAD_MAX) client.push(chunk);
   }
 
-  /** By this thread, so that the order is the guest's. A full disk costs the log, not the VM. */
-  private log(chunk: Buffer): void {
+  /** A full or stalled disk costs the log, not the VM. */
+  private async append(output: Buffer): Promise<void> {
+    const chunk = output.subarray(-CONSOLE_LOG_MAX / 2);
     try {
-      const size = statSync(this.logFile, { throwIfNoEntry: false })?.size ?? 0;
-      if (size + chunk.length > CONSOLE_LOG_MAX / 2 && size > 0) renameSync(this.logFile, `${this.logFile}.1`);
-      appendFileSync(this.logFile, chunk, { mode: 0o600 });
+      const size = (await ifPresent(stat(this.logFile)))?.size ?? 0;
+      if (size + chunk.length > CONSOLE_LOG_MAX / 2 && size > 0) await rename(this.logFile, `${this.logFile}.1`);
+      await appendFile(this.logFile, chunk, { mode: 0o600 });
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+      if (!(error instanceof Fault) && (error as NodeJS.ErrnoException).code === undefined) throw error;
     }
   }
 }

@@ -7,8 +7,7 @@ import type { Nvram } from '../../../capabilities/nvram.js';
 import type { StartingNvram } from '../../../start-stages.js';
 import { hasInitialVariables } from '../../../uefi/initial-variables.js';
 import { firmwareKind, NVRAM, prepareFirmware } from '../firmware.js';
-import { flushFile } from '../../../../disk/flush-file.js';
-import { lstat, readFile, readlink, rename, rm, writeFile } from '../../../../host/lanes/files.js';
+import { lstat, readFile, readlink, rename, rm, syncPath, writeFile } from '../../../../host/lanes/files.js';
 import { damaged, readVariables, withVariables } from './variable-store.js';
 
 /** The size of the flash on ARM, which has the largest. */
@@ -54,7 +53,7 @@ export const nvramFile: Nvram<VmSpec> = {
     } finally {
       await rm(next, { force: true });
     }
-    await flushFile(spec.volumePath);
+    await syncPath(spec.volumePath);
   },
 
   async reset(spec) {
