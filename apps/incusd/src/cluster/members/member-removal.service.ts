@@ -22,12 +22,11 @@ import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
-import { changeLog } from '../log/log-changes.js';
+import { removeFromLog } from '../log/log-changes.js';
 import { MembersService } from './members.service.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { removalNotices } from './settings-notices.js';
-import { heirsOf } from '../log/voter-choice.js';
 import { voterDomainOf } from '../log/witness-roles.js';
 import { inheritCopies, requireInheritable } from './inherited-copies.js';
 
@@ -115,22 +114,15 @@ export class MemberRemoval {
     return answer?.x_notices ?? [];
   }
 
-  /** A voter is replaced before it leaves, since the last voter cannot leave. @param id Its log id, which may be removed already. */
+  /** @param id Its log id, which may be removed already. */
   async takeOutOfLog(id: string): Promise<void> {
-    const { log } = this.store;
-    const status = log.status();
-    const signal = AbortSignal.timeout(MEMBERSHIP_MS);
-    if (status.members.some((member) => member.id === id && member.kind === 'voter')) {
-      const domains = new Map(this.store.readNow(listNodes).map((other) => [other.identity?.member, voterDomainOf(other)]));
-      const facts = {
-        isGone: () => false,
-        isLeaving: (other: string) => this.peers.isLeaving(other),
-        domainOf: (other: string) => domains.get(other) ?? other,
-      };
-      const heir = heirsOf(status, facts, id)[0];
-      if (heir !== undefined) await changeLog(log, { kind: 'promote', member: heir.id }, signal);
-    }
-    await changeLog(log, { kind: 'remove', member: id }, signal);
+    const domains = new Map(this.store.readNow(listNodes).map((other) => [other.identity?.member, voterDomainOf(other)]));
+    const facts = {
+      isGone: () => false,
+      isLeaving: (other: string) => this.peers.isLeaving(other),
+      domainOf: (other: string) => domains.get(other) ?? other,
+    };
+    await removeFromLog(this.store.log, id, facts, AbortSignal.timeout(MEMBERSHIP_MS));
   }
 
   private async dismiss(caller: Caller, node: NodeRecord): Promise<void> {
