@@ -94,7 +94,7 @@ export class Follower implements Role {
     if (input.kind !== 'read') return;
     if (member.leader === undefined) return member.answerRead(input.readId, undefined);
     this.reads.set(input.readId, this.now + member.options.electionTicksMin);
-    member.reply(member.leader, { kind: 'read', readId: input.readId });
+    member.sendInTerm(member.leader, { kind: 'read', readId: input.readId });
   }
 
   persisted(): void {}
@@ -147,10 +147,8 @@ export class Follower implements Role {
     if (message.match > member.log.last.index) return member.stop('forgot');
     member.commitTo(Math.min(message.commit, message.match));
     if (member.stopped !== undefined || message.quiet === true) return;
-    const reply = { kind: 'heartbeat-reply', round: message.round } as const;
-    // It acknowledges no entry. Behind the syncs of a slow disk it would come so late that the leader steps down.
-    if (member.durableVote.term === member.term) member.sendNow(message.from, reply);
-    else member.reply(message.from, reply);
+    // Behind the syncs of a slow disk it would come so late that the leader steps down.
+    member.sendInTerm(message.from, { kind: 'heartbeat-reply', round: message.round });
   }
 
   private snapshot(message: MessageOf<'snapshot'>): void {

@@ -147,9 +147,15 @@ export class Member {
     this.debts.sendAfterPersist.push({ cluster: this.options.cluster, from: this.self, to, term, ...body });
   }
 
-  /** For a leader's appends and heartbeats, and for replies to heartbeats of a term that is on disk. */
+  /** For a leader's appends and heartbeats. */
   sendNow(to: MemberId, body: MessageBody): void {
     this.debts.send.push({ cluster: this.options.cluster, from: this.self, to, term: this.term, ...body });
+  }
+
+  /** For a message that acknowledges no entry, and so need not wait for the syncs of a slow disk once its term is on it. */
+  sendInTerm(to: MemberId, body: MessageBody): void {
+    if (this.durableVote.term === this.term) this.sendNow(to, body);
+    else this.reply(to, body);
   }
 
   refuse(proposalId: bigint, reason: RefusalReason): void {

@@ -92,6 +92,6 @@ export class ReadRounds {
 
   private answer(read: Read, index: LogIndex | undefined): void {
     if (read.from === undefined) this.member.answerRead(read.readId, index);
-    else this.member.reply(read.from, { kind: 'read-reply', readId: read.readId, index });
+    else this.member.sendInTerm(read.from, { kind: 'read-reply', readId: read.readId, index });
   }
 }
