@@ -19,9 +19,13 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mman.h>
@@ -35,6 +39,10 @@
 /* CLOCK_BOOTTIME runs ahead of CLOCK_MONOTONIC by as long as the host was suspended. */
 #define SUSPENDED_NS 500000000LL
 #define EPOCH_SIZE 64
+/* Well within ENDING_MS of terms.ts. */
+#define MARK_PATIENCE_NS (500 * 1000000LL)
+/* All memory of this process is locked. */
+#define MARK_STACK_BYTES (256 * 1024)
 
 /* LEASE_NONE: nothing was promised to others, so instances run for as long as they like. */
 enum lease { LEASE_NONE, LEASE_HELD, LEASE_EXPIRED };
@@ -119,25 +127,94 @@ static void thaw(pid_t pid, char *groups)
 	close(fd);
 }
 
-/* The kernel ends all processes of a container with its first. */
-static void end_instance(const char *run_dir, const char *key)
+/* Returns the process ID of the instance's first process, or -1 if that does not run. */
+static int open_init(const char *run_dir, const char *key, struct task *init)
 {
-	char path[4096], record[128], groups[8192];
+	char path[4096], record[128];
 	unsigned long long start;
-	struct task init;
-	int pid, fd;
+	int pid;
 
 	snprintf(path, sizeof(path), "%s/%s/init", run_dir, key);
 	if (read_file(path, record, sizeof(record)) < 0 || sscanf(record, "%d %llu", &pid, &start) != 2)
-		return;
-	if (task_open(&init, pid, start) < 0)
-		return;
+		return -1;
+	return task_open(init, pid, start) < 0 ? -1 : pid;
+}
+
+/* The instances that get the file `fenced`. While `is_writing` is set, only the writing thread uses the other fields. */
+static struct {
+	const char *run_dir;
+	char (*keys)[NAME_MAX + 1];
+	size_t count;
+	atomic_bool is_writing;
+} marks;
+
+static void write_mark(const char *run_dir, const char *key)
+{
+	char path[4096];
+	int fd;
+
 	snprintf(path, sizeof(path), "%s/%s/fenced", run_dir, key);
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
-	if (fd >= 0) {
-		complain("fence: ends %s", key);
-		close(fd);
-	}
+	if (fd < 0)
+		return;
+	complain("fence: ends %s", key);
+	close(fd);
+}
+
+static void *write_marks(void *unused)
+{
+	for (size_t i = 0; i < marks.count; i++)
+		write_mark(marks.run_dir, marks.keys[i]);
+	marks.count = 0;
+	marks.is_writing = false;
+	return unused;
+}
+
+static void queue_mark(const char *run_dir, const char *key)
+{
+	struct task init;
+	void *grown;
+
+	if (open_init(run_dir, key, &init) < 0)
+		return;
+	close(init.pidfd);
+	grown = realloc(marks.keys, (marks.count + 1) * sizeof(*marks.keys));
+	if (grown == NULL)
+		return;
+	marks.run_dir = run_dir;
+	marks.keys = grown;
+	snprintf(marks.keys[marks.count++], sizeof(*marks.keys), "%s", key);
+}
+
+/* In a thread, because a stalled disk below RUN-DIR must not delay the kill. Returns false if there is no thread. */
+static bool write_marks_in_time(void)
+{
+	const struct timespec pause = { .tv_nsec = 1000000L };
+	long long deadline = now_ns(CLOCK_MONOTONIC) + MARK_PATIENCE_NS;
+	pthread_attr_t attributes;
+	pthread_t thread;
+	bool is_started;
+
+	pthread_attr_init(&attributes);
+	pthread_attr_setstacksize(&attributes, MARK_STACK_BYTES);
+	pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
+	marks.is_writing = true;
+	is_started = pthread_create(&thread, &attributes, write_marks, NULL) == 0;
+	pthread_attr_destroy(&attributes);
+	while (is_started && marks.is_writing && now_ns(CLOCK_MONOTONIC) < deadline)
+		nanosleep(&pause, NULL);
+	return is_started;
+}
+
+/* The kernel ends all processes of a container with its first. */
+static void end_instance(const char *run_dir, const char *key)
+{
+	char path[4096], groups[8192];
+	struct task init;
+	int pid = open_init(run_dir, key, &init);
+
+	if (pid < 0)
+		return;
 	/* Before the kill, after which the process may be gone. */
 	snprintf(path, sizeof(path), "/proc/%d/cgroup", pid);
 	if (read_file(path, groups, sizeof(groups)) < 0)
@@ -148,7 +225,7 @@ static void end_instance(const char *run_dir, const char *key)
 	close(init.pidfd);
 }
 
-static void end_all(const char *run_dir)
+static void for_each_leased(const char *run_dir, void (*visit)(const char *run_dir, const char *key))
 {
 	DIR *dir = opendir(run_dir);
 	struct dirent *entry;
@@ -158,9 +235,22 @@ static void end_all(const char *run_dir)
 		return;
 	while ((entry = readdir(dir)) != NULL) {
 		if (entry->d_name[0] != '.' && is_leased(run_dir, entry->d_name, epoch))
-			end_instance(run_dir, entry->d_name);
+			visit(run_dir, entry->d_name);
 	}
 	closedir(dir);
+}
+
+static void end_all(const char *run_dir)
+{
+	bool lacks_thread = false;
+
+	if (!marks.is_writing) {
+		for_each_leased(run_dir, queue_mark);
+		lacks_thread = marks.count > 0 && !write_marks_in_time();
+	}
+	for_each_leased(run_dir, end_instance);
+	if (lacks_thread)
+		write_marks(NULL);
 }
 
 /* One fence runs per directory. Returns false if it is already running. */

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../host/kernel/detached.js';
-import { requireLease } from '../lease/member-lease.js';
+import { requireLease, wasFenced } from '../lease/member-lease.js';
 import { readRunRecord } from '../run-record.js';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { mkdirSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 
 const LOOK_EVERY_MS = 50;
 
@@ -61,7 +61,7 @@ export class StandIns {
     for (const [key, process] of [...this.running]) {
       if (isRunning(process)) continue;
       this.running.delete(key);
-      this.ended(key, existsSync(join(this.runDir, key, 'fenced')) ? 'fenced' : 'stop');
+      this.ended(key, wasFenced(this.runDir, key) ? 'fenced' : 'stop');
     }
   }
 }

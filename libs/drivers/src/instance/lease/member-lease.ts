@@ -71,6 +71,19 @@ export function requireLease(runDir: string, epoch: string): void {
     throw new Fault('unavailable', 'This member has not heard from its cluster for so long that others may start its instances');
 }
 
+/** For a guest that has ended. On a stalled disk the fence kills it before its mark is written. */
+export const wasFenced = (runDir: string, key: string): boolean =>
+  existsSync(join(runDir, key, 'fenced')) || (existsSync(join(runDir, key, 'leased')) && hasExpired(runDir));
+
+/** An unreadable lease has expired, as for the fence. */
+function hasExpired(runDir: string): boolean {
+  try {
+    return readLease(runDir)?.state === 'expired';
+  } catch {
+    return true;
+  }
+}
+
 function readLease(runDir: string): Lease | undefined {
   const text = contentOf(join(runDir, 'lease'));
   if (text === undefined) return undefined;

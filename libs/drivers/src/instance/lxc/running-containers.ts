@@ -1,7 +1,5 @@
-import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { controllerDir, joinableGroups, removeGroup, writeGroup } from '../../host/kernel/cgroup.js';
-import { isPresent } from '../../host/files/if-present.js';
 import { isRunning, signalProcess } from '../../host/kernel/detached.js';
 import { cpusOfNodes } from '../../host/resources/numa-nodes.js';
 import type { DriverEvents, InstanceRef, StopTarget } from '../driver.js';
@@ -13,6 +11,7 @@ import { InterceptionSupervisor } from './interception-supervisor.js';
 import type { HostFacts } from './lxc-host.js';
 import { filesOf, type LxcPaths } from './lxc-start.js';
 import { readRunRecord, type RunRecord } from '../run-record.js';
+import { wasFenced } from '../lease/member-lease.js';
 import type { RunningContainer } from './running-container.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
@@ -93,8 +92,7 @@ export class RunningContainers {
     container.dhcp?.close();
     await this.cleanUpAfterMonitor(container);
     if (this.byKey.get(container.key) === container) this.byKey.delete(container.key);
-    // The end must be reported in any case. In doubt it counts as fenced, which leaves the decision to the cluster.
-    const isFenced = await isPresent(join(this.paths.runDir, container.key, 'fenced')).catch(() => true);
+    const isFenced = wasFenced(this.paths.runDir, container.key);
     if (!container.silent) this.onStopped({ key: container.key, id: container.id }, isFenced ? 'fenced' : (container.target ?? 'stop'));
   }
 

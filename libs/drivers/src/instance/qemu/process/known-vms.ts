@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity } from '../../../host/kernel/detached.js';
 import type { DriverEvents, InstanceRef, StopTarget } from '../../driver.js';
@@ -6,7 +5,7 @@ import { readRunRecord } from '../../run-record.js';
 import { endVm, endProcess, endUnrecorded } from './vm-end.js';
 import { filesOf, type QemuPaths } from './vm-start.js';
 import { doesNotRespond } from '../monitor/qmp-client.js';
-import { existsSync } from '../../../host/lanes/blocking.js';
+import { wasFenced } from '../../lease/member-lease.js';
 import { type VmEvents, RunningVm } from './running-vm.js';
 
 /** Time for QEMU to open its files and devices, in milliseconds. It takes about 100; huge pages take longer. */
@@ -137,7 +136,7 @@ export class KnownVms {
   private onEnded(machine: RunningVm): void {
     if (this.machines.get(machine.key) === machine) this.machines.delete(machine.key);
     if (machine.isSilent) return;
-    const isFenced = existsSync(join(this.paths.runDir, machine.key, 'fenced'));
+    const isFenced = wasFenced(this.paths.runDir, machine.key);
     this.tell.stopped({ key: machine.key, id: machine.id }, isFenced ? 'fenced' : machine.target);
   }
 }
