@@ -39,6 +39,7 @@ export async function openEnd(name, identities, listener = { message: () => {} }
     reached: () => {},
     kept: () => 0,
     isFull: () => false,
+    isStalled: () => false,
     note: () => '',
     noteHeard: () => undefined,
   });

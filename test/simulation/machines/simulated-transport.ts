@@ -141,6 +141,7 @@ export class SimulatedTransport implements Transport {
         connected: (lastHeardMs ?? PING_MS * 4) < PING_MS * 4,
         lastHeardMs,
         isFull: false,
+        isStalled: false,
         note: '',
         rttMs: undefined,
         queuedBytes: requests.queuedBytes,

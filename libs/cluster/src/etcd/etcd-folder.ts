@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { closeSync, constants, existsSync, fdatasyncSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
+import { mkdir, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { Fault, messageOf } from '@incus/base/fault.js';
@@ -124,6 +124,12 @@ export class EtcdFolder {
   readPosition(): Position | undefined {
     if (!existsSync(this.file('position'))) return undefined;
     return decodeChecked(Buffer.from(readFileSync(this.file('position'), 'utf8').replace(/ +$/, ''))) as Position | undefined;
+  }
+
+  /** Waits for a frozen file system without blocking this thread, as the writes of the position and the database would. */
+  async untilWritable(): Promise<void> {
+    const now = new Date();
+    await utimes(this.path, now, now);
   }
 
   /** Not synced, like the database that it describes. */

@@ -15,6 +15,7 @@ import { FolderLock } from '../runtime/log/folder-lock.js';
 import { refusalFault } from '../runtime/refusal-faults.js';
 import { Measurements } from '../runtime/worker/measurements.js';
 import { significant } from '../runtime/worker/status-teller.js';
+import { probeOfFolder, StallWatch } from '../runtime/log/stall-watch.js';
 import { readAlarms } from './alarms.js';
 import { Compactor } from './compactor.js';
 import { Connector } from './connector.js';
@@ -58,6 +59,7 @@ export class EtcdLog implements ReplicatedLog {
   private readonly presence: Presence;
   private readonly board: StatusBoard;
   private readonly connector: Connector;
+  private readonly stalls: StallWatch;
   private readonly listeners = new Set<(status: LogStatus) => void>();
   private started: { readonly sink: LogSink; readonly follower: Follower; readonly lock: FolderLock } | undefined;
   private running: Promise<void> = Promise.resolve();
@@ -73,6 +75,7 @@ export class EtcdLog implements ReplicatedLog {
     this.tuning = { ...ETCD_TUNING, ...options.tuning };
     this.presence = new Presence(this.self, this.tuning);
     this.board = new StatusBoard(this.self, this.presence, this.tuning.leaseSeconds * 1000);
+    this.stalls = new StallWatch(probeOfFolder(options.folder.path), () => void (this.presence.isStalled = this.stalls.isStalled));
     this.connector = new Connector(options.folder, options.connect, {
       serve: (etcd, keys, connected) => this.serve(etcd, keys, connected),
       failed: (problem) => this.noteProblem(problem),
@@ -91,7 +94,7 @@ export class EtcdLog implements ReplicatedLog {
     this.started = { sink, follower, lock };
     this.board.isStopped = folder.has('removed');
     if (this.board.isStopped) return;
-    this.ticks = setInterval(() => this.publish(), this.tuning.beatMs).unref();
+    this.ticks = setInterval(() => this.tick(), this.tuning.beatMs).unref();
     this.running = this.connector.run();
     const hasFailed = (): boolean => this.told.problem !== '' || this.board.isStopped;
     if (mustConnect) await this.requireSession(hasFailed);
@@ -199,6 +202,7 @@ export class EtcdLog implements ReplicatedLog {
     await this.disconnect();
     await this.running;
     await this.started?.follower.idle();
+    await this.stalls.idle();
     this.listeners.clear();
     try {
       this.options.folder.close();
@@ -254,6 +258,12 @@ export class EtcdLog implements ReplicatedLog {
     this.board.problem = problem;
     if (problem !== this.told.problem && this.ticks !== undefined) this.options.onWarning(problem);
     this.told.problem = problem;
+    this.publish();
+  }
+
+  private tick(): void {
+    const { applied, last } = this.status();
+    this.stalls.check(applied, last);
     this.publish();
   }
 

@@ -100,6 +100,7 @@ export class Follower {
       batch.push({ index, command: value.length === bytes ? value : await session.blobs.read(name, bytes) });
       batchBytes += bytes;
       if (batchBytes < BATCH_BYTES && at < entries.length - 1) continue;
+      await this.folder.untilWritable();
       // The next session may have checked the position already.
       if (session.isOver()) return;
       this.record({ origin: session.origin.id, epoch: session.origin.epoch, index, entry: name });

@@ -71,7 +71,7 @@ export const weightOf = ({ bytes }: Entry): number => bytes + 1024;
 
 const members = z.array(z.string().transform(memberId));
 export const MembersSchema = z.object({ voters: members, learners: members });
-export const PresenceSchema = z.object({ note: z.string().optional(), isFull: z.boolean() });
+export const PresenceSchema = z.object({ note: z.string().optional(), isFull: z.boolean(), isStalled: z.boolean().optional() });
 
 /** Written when a member's database becomes the start of the log. `epoch` counts these events. */
 export const OriginSchema = z.object({ format: z.number(), cluster: z.string(), id: z.string(), epoch: z.number(), index: z.number() });

@@ -14,6 +14,7 @@ const TWIN_LEASES = 4;
 export class Presence {
   note: string | undefined;
   isFull = false;
+  isStalled = false;
   /** etcd has refused a write because of its quota. Writing the presence again tests whether that is over. */
   isOverQuota = false;
   private lease = 0;
@@ -72,7 +73,7 @@ export class Presence {
   }
 
   private record(): object {
-    return { note: this.note, isFull: this.isFull };
+    return { note: this.note, isFull: this.isFull, isStalled: this.isStalled };
   }
 
   private async publish(session: Session): Promise<void> {

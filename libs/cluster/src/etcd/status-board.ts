@@ -43,6 +43,7 @@ export class StatusBoard {
         kind,
         reachable: said !== undefined,
         isFull: said?.isFull === true,
+        isStalled: said?.isStalled === true,
         note: said?.note ?? notes.get(id),
         match: undefined,
       };

@@ -59,6 +59,8 @@ export interface LogMemberStatus {
   readonly reachable: boolean;
   /** Its disk has no room for the log or the state below it, by its own word. */
   readonly isFull?: boolean | undefined;
+  /** Its disk has not finished a write for seconds, by its own word. It applies nothing, and its daemon may hang. */
+  readonly isStalled?: boolean | undefined;
   /** What it last said with `announce`, also after it fell silent. Undefined: nothing was heard, or its version says nothing. */
   readonly note?: string | undefined;
   /** Of a leader: the last index it knows to be on that member's disk. */

@@ -192,6 +192,10 @@ export const canAgree = (status: LogStatus, isRoomMade = false): boolean =>
 export const isFull = (status: LogStatus, id: string): boolean =>
   status.members.some((member) => member.id === id && member.isFull === true);
 
+/** It sends heartbeats, and they say that its disk does not answer. */
+export const isStalled = (status: LogStatus, id: string): boolean =>
+  status.members.some((member) => member.id === id && member.reachable && member.isStalled === true);
+
 /** Detail of a Fault from {@link whyUnavailable}. It makes the reply name this member when its disk is full. */
 export const detailOf = (status: LogStatus): Fault['detail'] => (isFull(status, status.self) ? ON_THIS_HOST : {});
 
@@ -200,10 +204,13 @@ export function whyUnavailable(status: LogStatus, nameOf: (member: string) => st
   if (status.role === 'stopped') return 'this member is not part of the cluster any more';
   if (isFull(status, status.self))
     return "the disk that holds this member's database is full. Stop the instance that fills it, then delete what you can spare";
+  if (isStalled(status, status.self)) return `the system disk of ${nameOf(status.self)} does not answer`;
   if (status.external !== undefined) return status.external.problem ?? 'the cluster log did not answer in time';
   const voters = status.members.filter((member) => member.kind === 'voter');
   const full = voters.filter((member) => member.isFull === true).map((member) => nameOf(member.id));
   if (full.length > 0 && hasMajority(status)) return `the disk that holds the database is full on ${full.join(', ')}`;
+  const stalled = voters.filter(({ id }) => isStalled(status, id)).map(({ id }) => nameOf(id));
+  if (stalled.length > 0 && hasMajority(status)) return `the system disk does not answer on ${stalled.join(', ')}`;
   const missing = voters.filter((member) => !member.reachable).map((member) => nameOf(member.id));
   if (missing.length === 0)
     return status.leader === undefined ? 'no leader is elected yet' : 'the database is too busy, or its disk is too slow';

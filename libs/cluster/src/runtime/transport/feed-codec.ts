@@ -46,7 +46,19 @@ export function decodeHeard(bytes: Uint8Array): number {
 }
 
 /** Fields of a MessageBatch. */
-export const BATCH = { ping: 1, snapshots: 2, messages: 3, start: 4, kept: 5, full: 6, note: 7, rest: 8, hears: 9, receipt: 10 } as const;
+export const BATCH = {
+  ping: 1,
+  snapshots: 2,
+  messages: 3,
+  start: 4,
+  kept: 5,
+  full: 6,
+  note: 7,
+  rest: 8,
+  hears: 9,
+  receipt: 10,
+  stalled: 11,
+} as const;
 
 export type RequestContent =
   | { readonly kind: 'proposal'; readonly command: Uint8Array }

@@ -31,7 +31,7 @@ export class GrpcTransport implements Transport {
   private timer: NodeJS.Timeout | undefined;
   private tickedAt = 0;
   private leader: MemberId | undefined;
-  private state: OwnState = { kept: 0, isFull: false, note: '', hears: [] };
+  private state: OwnState = { kept: 0, isFull: false, isStalled: false, note: '', hears: [] };
   private closed: Promise<void> | undefined;
 
   /** @throws Fault `invalid` for a certificate that cannot be used. */
@@ -215,7 +215,7 @@ export class GrpcTransport implements Transport {
     if (listener === undefined) return;
     const led = this.leader === this.self ? [...this.links.values()] : [];
     const hears = led.filter((link) => link.isHeardWithin(2 * this.limits.pingMs, now)).map(({ id }) => id);
-    const state = { kept: listener.kept(), isFull: listener.isFull(), note: listener.note(), hears };
+    const state = { kept: listener.kept(), isFull: listener.isFull(), isStalled: listener.isStalled(), note: listener.note(), hears };
     if (!isSameState(state, this.state)) this.state = state;
   }
 

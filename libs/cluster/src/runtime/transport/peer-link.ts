@@ -66,6 +66,7 @@ export class PeerLink {
   private isPingDue = false;
   private rttMs: number | undefined;
   private isFull = false;
+  private isStalled = false;
   private note = '';
   /** The process that listens to us. */
   private listenerStart = 0;
@@ -116,6 +117,7 @@ export class PeerLink {
       connected: messages.isAttached && this.dialer.isOpen && lastHeardMs !== undefined && lastHeardMs <= this.owner.limits.silentMs,
       lastHeardMs,
       isFull: this.isFull,
+      isStalled: this.isStalled,
       note: this.note,
       rttMs: this.rttMs,
       queuedBytes: messages.queuedBytes + snapshots.queuedBytes + requests.queuedBytes,
@@ -351,7 +353,8 @@ export class PeerLink {
       this.hears = ping.hears;
       this.owner.reportChanged();
     }
-    if (ping.note === this.note) return;
+    if (ping.note === this.note && ping.isStalled === this.isStalled) return;
+    this.isStalled = ping.isStalled;
     this.note = ping.note;
     this.owner.listener()?.noteHeard();
   }

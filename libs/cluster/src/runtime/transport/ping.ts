@@ -7,6 +7,7 @@ import type { ProtobufReader, ProtobufWriter } from './protobuf.js';
 export interface OwnState {
   readonly kept: LogIndex;
   readonly isFull: boolean;
+  readonly isStalled: boolean;
   readonly note: string;
   /** Of a leader: the members that it hears. Empty for all others. */
   readonly hears: readonly MemberId[];
@@ -26,11 +27,11 @@ export const isSameList = (a: readonly MemberId[], b: readonly MemberId[]): bool
   a.length === b.length && a.every((id, at) => id === b[at]);
 
 export const isSameState = (a: OwnState, b: OwnState): boolean =>
-  a.kept === b.kept && a.isFull === b.isFull && a.note === b.note && isSameList(a.hears, b.hears);
+  a.kept === b.kept && a.isFull === b.isFull && a.isStalled === b.isStalled && a.note === b.note && isSameList(a.hears, b.hears);
 
-export function writePing(writer: ProtobufWriter, { id, start, kept, isFull, note, rest, hears }: Ping): void {
+export function writePing(writer: ProtobufWriter, { id, start, kept, isFull, isStalled, note, rest, hears }: Ping): void {
   writer.uint(BATCH.ping, id).uint(BATCH.start, start).uint(BATCH.kept, kept).bool(BATCH.full, isFull).text(BATCH.note, note);
-  writer.uint(BATCH.rest, rest);
+  writer.uint(BATCH.rest, rest).bool(BATCH.stalled, isStalled);
   for (const member of hears) writer.text(BATCH.hears, member);
 }
 
@@ -40,6 +41,7 @@ export class PingReader implements Ping {
   start = 0;
   kept = 0;
   isFull = false;
+  isStalled = false;
   note = '';
   rest = 0;
   hears: MemberId[] = [];
@@ -49,6 +51,7 @@ export class PingReader implements Ping {
     else if (reader.field === BATCH.start) this.start = reader.uint();
     else if (reader.field === BATCH.kept) this.kept = reader.uint();
     else if (reader.field === BATCH.full) this.isFull = reader.bool();
+    else if (reader.field === BATCH.stalled) this.isStalled = reader.bool();
     else if (reader.field === BATCH.note) this.note = reader.text();
     else if (reader.field === BATCH.rest) this.rest = reader.uint();
     else if (reader.field === BATCH.hears) this.hears.push(memberId(reader.text()));

@@ -72,9 +72,11 @@ export interface TransportListener {
   kept(): LogIndex;
   /** Whether this member's disk has no room: the others are told. */
   isFull(): boolean;
+  /** Whether this member's disk does not answer: the others are told. */
+  isStalled(): boolean;
   /** Goes with every ping. */
   note(): string;
-  /** The note of a peer has changed. */
+  /** The note of a peer has changed, or whether it is stalled. */
   noteHeard(): void;
 }
 
@@ -98,6 +100,8 @@ export interface TransportPeer {
   readonly lastHeardMs: number | undefined;
   /** As it said last: its disk has no room. */
   readonly isFull: boolean;
+  /** As it said last: its disk does not answer. */
+  readonly isStalled: boolean;
   /** From its last ping; empty before the first. */
   readonly note: string;
   /** Of the last ping, milliseconds. Undefined: none was answered yet. */

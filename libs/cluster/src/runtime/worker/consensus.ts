@@ -3,6 +3,7 @@ import { invariant } from '@incus/base/invariant.js';
 import type { LogIndex } from '../../ports/replicated-log.js';
 import type { MemberSettings } from '../options.js';
 import type { Transport } from '../transport/transport.js';
+import { type DiskProbe } from '../log/stall-watch.js';
 import { GroupMember } from './group-member.js';
 import { type FromWorker, Outbox, plainFault, type ToWorker } from './protocol.js';
 import { StorePort } from './store-port.js';
@@ -14,6 +15,8 @@ export interface ConsensusSurroundings {
   /** See `Outbox`. */
   readonly soon: (work: () => void) => void;
   readonly openTransport: (settings: MemberSettings, kept: LogIndex) => Promise<Transport>;
+  /** Undefined: the disk is not watched for stalls, because there is no member to tell. */
+  readonly probeOf?: (folder: string) => DiskProbe;
   /** It was closed, and does nothing any more. */
   readonly ended: () => void;
 }
@@ -74,7 +77,7 @@ export class Consensus {
     recordedIndex.catch(() => undefined);
     try {
       const { outbox, store, around } = this;
-      const place = { outbox, store, openTransport: around.openTransport, note: () => this.note };
+      const place = { outbox, store, openTransport: around.openTransport, note: () => this.note, probe: around.probeOf?.(settings.folder) };
       this.member = await GroupMember.start(settings, new Int32Array(shared), place, recordedIndex);
       outbox.push({ kind: 'done', id, value: this.member.address });
     } catch (error) {

@@ -12,6 +12,7 @@ import { finalFault } from '../final-fault.js';
 import type { MemberSettings } from '../options.js';
 import type { RefusalOfSelf, Transport, TransportIdentity } from '../transport/transport.js';
 import { within } from '../within.js';
+import { type DiskProbe, StallWatch } from '../log/stall-watch.js';
 import { Alone } from './alone.js';
 import { openDisk } from './open-disk.js';
 import { Driver } from './driver.js';
@@ -22,6 +23,7 @@ import { Requests } from './requests.js';
 import type { StorePort } from './store-port.js';
 import { StatusTeller } from './status-teller.js';
 import { TickClock } from './tick-clock.js';
+import { PROBE_DISK, StalledLeader } from './stalled-leader.js';
 
 /** A follower that takes over at all does so within a round trip and two syncs. */
 const HAND_OVER_MS = 500;
@@ -46,6 +48,7 @@ export interface MemberPlace {
   readonly openTransport: (settings: MemberSettings, kept: LogIndex) => Promise<Transport>;
   /** See `ReplicatedLog.announce`. */
   readonly note: () => string;
+  readonly probe: DiskProbe | undefined;
 }
 
 /** A member of the group with all that belongs to it: core, disk, transport, timer. */
@@ -59,6 +62,8 @@ export class GroupMember {
   private readonly teller: StatusTeller;
   private readonly self: MemberId;
   private readonly clock: TickClock;
+  private readonly stalls: StallWatch | undefined;
+  private readonly stalledLeader: StalledLeader;
   /** Not before it has begun. */
   private lookedAtMs = Number.POSITIVE_INFINITY;
   /** End of the log at the last look. */
@@ -80,7 +85,7 @@ export class GroupMember {
   private constructor(
     private readonly settings: MemberSettings,
     word: Int32Array,
-    { outbox, store, note }: MemberPlace,
+    { outbox, store, note, probe }: MemberPlace,
     private readonly disk: MemberDisk,
     recovered: RecoveredState,
     private readonly transport: Transport,
@@ -131,8 +136,10 @@ export class GroupMember {
       () => this.requests.readNow(),
       (index) => this.whenApplied(index),
     );
+    this.stalls = probe && new StallWatch(probe, () => this.noteChanged());
+    this.stalledLeader = new StalledLeader(driver, transport);
     const patienceMs = 2 * tuning.electionTicksMin * tuning.tickMs;
-    const own = { farewell: (): string | undefined => this.farewell, isFull: () => this.isFull, note };
+    const own = { farewell: (): string | undefined => this.farewell, isFull: () => this.isFull, isStalled: () => this.isStalled, note };
     this.teller = new StatusTeller(this.self, transport, patienceMs, own, (status) => this.outbox.push({ kind: 'status', status }));
   }
 
@@ -152,13 +159,14 @@ export class GroupMember {
       await transport.start({
         message: (message) => member.receive(message),
         proposal: (_from, command) => member.requests.proposeHere(command),
-        request: (_from, kind, body) => member.requests.serve(kind, body),
+        request: (_from, kind, body) => member.serve(kind, body),
         dismissed: (from, text) => member.dismissed(from, text),
         refused: (by, why) => member.refusedBy(by, why),
         gone: (id) => member.driver.input({ kind: 'gone', member: id }),
         reached: (id) => member.hasBegun && member.driver.input({ kind: 'reached', member: id }),
         kept: () => member.driver.status.applied,
         isFull: () => member.isFull,
+        isStalled: () => member.isStalled,
         note: place.note,
         noteHeard: () => member.hasBegun && member.teller.tell(member.driver.status),
       });
@@ -207,6 +215,16 @@ export class GroupMember {
     return this.disk.log.isFull || !this.hasStoreRoom;
   }
 
+  private get isStalled(): boolean {
+    return this.stalls?.isStalled === true;
+  }
+
+  private async serve(kind: string, body: Uint8Array): Promise<Uint8Array> {
+    if (kind !== PROBE_DISK) return this.requests.serve(kind, body);
+    await this.stalls?.probe();
+    return new Uint8Array();
+  }
+
   /** Where others reach it; with the port that was really taken. */
   get address(): string | undefined {
     return this.transport.address();
@@ -221,6 +239,7 @@ export class GroupMember {
     // On a full disk the driver waits for what is waiting for room.
     await this.disk.stopWaiting();
     await driven;
+    await this.stalls?.idle();
     await this.transport.close();
     await this.stopping;
     await this.disk.close();
@@ -248,7 +267,7 @@ export class GroupMember {
     if (this.hasNews(last.index)) return 0;
     const { electionTicksMin, tickMs } = this.settings.tuning;
     const isAlone = membership.voters.length + membership.learners.length === 1;
-    return Math.min(this.driver.quietTicks, isAlone ? Math.floor(REST_MS / tickMs) : electionTicksMin);
+    return Math.min(this.driver.quietTicks, isAlone && !this.isStalled ? Math.floor(REST_MS / tickMs) : electionTicksMin);
   }
 
   /** A leader that leaves says so: the others need not find out by its silence. Whoever is furthest takes over, if it is there. */
@@ -277,11 +296,19 @@ export class GroupMember {
   /** What can change without an input: other members fall silent, a snapshot turns out to be damaged. */
   private look(): void {
     this.lookedAtMs = performance.now();
+    this.checkDisk();
     this.considerSnapshot();
     this.considerAlone();
     this.teller.tell(this.driver.status);
     this.seenIndex = this.driver.status.last.index;
     this.wasFull = this.isFull;
+  }
+
+  private checkDisk(): void {
+    if (this.driver.isOver) return;
+    const { applied, last } = this.driver.status;
+    this.stalls?.check(applied, last.index);
+    if (this.isStalled) void this.stalledLeader.handOver();
   }
 
   /** At the start, and whenever one turns out to be damaged: nobody who is far behind could be helped. */

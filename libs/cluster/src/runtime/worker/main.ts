@@ -1,5 +1,6 @@
 import { parentPort } from 'node:worker_threads';
 import { invariant } from '@incus/base/invariant.js';
+import { probeOfFolder } from '../log/stall-watch.js';
 import { Consensus } from './consensus.js';
 import { loadGrpc, openTransport } from './member-transport.js';
 import type { ToWorker } from './protocol.js';
@@ -11,6 +12,7 @@ const consensus = new Consensus({
   post: (messages, transfers) => port.postMessage(messages, transfers),
   soon: setImmediate,
   openTransport,
+  probeOf: probeOfFolder,
   // Without listeners and handles the thread ends by itself; what keeps it from it is a mistake that tests should see.
   ended: () => port.close(),
 });

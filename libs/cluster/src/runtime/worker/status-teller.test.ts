@@ -9,7 +9,7 @@ afterEach(() => void jest.useRealTimers());
 // Found by a member that had lost its log: the leader never learned that it had caught up, and gave it no vote.
 test('how far a follower is gets told although the log itself is at rest', () => {
   const told: LogStatus[] = [];
-  const own = { farewell: () => undefined, note: () => '', isFull: () => false };
+  const own = { farewell: () => undefined, note: () => '', isFull: () => false, isStalled: () => false };
   const teller = new StatusTeller('a' as never, { peers: () => [], dropped: () => ({}) } as never, 1000, own, (status) =>
     told.push(status),
   );

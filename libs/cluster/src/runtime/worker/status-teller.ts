@@ -16,7 +16,7 @@ export const significant = ({ role, term, leader, members, farewell }: LogStatus
     term,
     leader,
     farewell,
-    members.map(({ id, kind, reachable, isFull, note }) => [id, kind, reachable, isFull, note]),
+    members.map(({ id, kind, reachable, isFull, isStalled, note }) => [id, kind, reachable, isFull, isStalled, note]),
   ]);
 
 /** Tells the store's thread how things are: when it matters, and now and then. */
@@ -34,7 +34,12 @@ export class StatusTeller {
     /** Silence beyond it is absence. */
     private readonly patienceMs: number,
     /** What this member alone knows of itself. */
-    private readonly own: { readonly farewell: () => string | undefined; readonly isFull: () => boolean; readonly note: () => string },
+    private readonly own: {
+      readonly farewell: () => string | undefined;
+      readonly isFull: () => boolean;
+      readonly isStalled: () => boolean;
+      readonly note: () => string;
+    },
     private readonly post: (status: LogStatus) => void,
   ) {}
 
@@ -75,6 +80,7 @@ export class StatusTeller {
       kind,
       reachable: id === this.self || (peers.get(id)?.lastHeardMs ?? Number.POSITIVE_INFINITY) < this.patienceMs,
       isFull: id === this.self ? this.own.isFull() : (peers.get(id)?.isFull ?? false),
+      isStalled: id === this.self ? this.own.isStalled() : (peers.get(id)?.isStalled ?? false),
       note: (id === this.self ? this.own.note() : peers.get(id)?.note) || undefined,
       match: id === this.self && raft.role === 'leader' ? raft.last.index : raft.followers.get(id)?.match,
     });
