@@ -51,6 +51,7 @@ import { limitProjectRows } from '@incus/db/repositories/admission/project-rows.
 import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { writeFile } from '@incus/drivers/host/lanes/files.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import { OwnPresence } from './member/own-presence.js';
 
 /** Whatever still runs at a stop gets this long to finish. */
 const DRAIN_MS = 5_000;
@@ -204,7 +205,9 @@ async function runDaemon(given: Flags): Promise<void> {
     return evacuation.run();
   };
   lifecycle.ready();
-  const announce = (phase: MemberPhase): void => store.announce(noteOf(phase));
+  const presence = new OwnPresence(store);
+  presence.start();
+  const announce = (phase: MemberPhase): void => presence.announce(phase);
   announce('serving');
   serviceManager.ready();
   log.info({ version: VERSION, release: RELEASE, pid: process.pid, dir: settings.paths.dir }, 'ready');
@@ -241,6 +244,7 @@ async function runDaemon(given: Flags): Promise<void> {
   await http.nest.close();
   router.close();
   failureDetector.stop();
+  presence.stop();
   // It ends while the database is closed: what outlives the daemon for a moment looks like a crash to the service manager.
   closeProcessBroker();
   await store.close();

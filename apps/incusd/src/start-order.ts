@@ -14,6 +14,7 @@ import { HealingService } from './healing/healing.service.js';
 import { LeaseKeeper } from './healing/lease-keeper.js';
 import { LeaseRenewer } from './healing/lease-renewer.js';
 import { LeaseExemptionsReconciler } from './healing/lease-exemptions.reconciler.js';
+import { StalledLease } from './healing/stalled-lease.js';
 import { HostWatchdog } from './healing/host-watchdog.js';
 import { OwnReboot } from './reboots/own-reboot.js';
 import { OrderlyShutdown } from './healing/orderly-shutdown.js';
@@ -260,6 +261,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(SharedInstances),
     { start: () => nest.get(LeaseKeeper).relieve() },
     nest.get(LeaseRenewer),
+    nest.get(StalledLease),
     nest.get(HostWatchdog),
     nest.get(VolumeSurrender),
     nest.get(ReplicasReconciler),

@@ -70,3 +70,23 @@ describe('placement', () => {
     expect(place(members, wish({ architectures: [2], pools: ['fast'] })).chosen).toBeUndefined();
   });
 });
+
+describe('a member with a stalled disk', () => {
+  const degraded = member('a', {
+    stalled: [
+      { kind: 'pool', name: 'fast' },
+      { kind: 'mount', name: '/nas' },
+    ],
+  });
+
+  test('is the last resort, also if it has a copy', () => {
+    const placement = place([degraded, member('b', { instanceCount: 9 })], wish({ preferred: ['a'] }));
+    expect(explain(placement)).toBe('a has a disk that does not answer');
+    expect(place([degraded], wish({ paths: ['/nas2'] })).chosen).toBe('a');
+  });
+
+  test('never gets an instance that needs that disk', () => {
+    expect(explain(place([degraded], wish({ pools: ['fast'] })))).toBe('a gets no answer from the storage pool fast');
+    expect(explain(place([degraded], wish({ paths: ['/nas/films'] })))).toBe('a gets no answer from the file system at /nas');
+  });
+});

@@ -7,6 +7,8 @@ export interface Candidate {
   readonly unavailable: string | undefined;
   /** Its daemon restarts: it is chosen only if no other member will do. */
   readonly isRestarting?: boolean;
+  /** Its pools (`pool`), shares (`mount`) and other disks that do not answer. With any, it is chosen only if no other member will do. */
+  readonly stalled?: readonly { readonly kind: string; readonly name: string }[] | undefined;
   /** `scheduler.instance`: `all` unless the operator says otherwise. */
   readonly scheduler: string;
   readonly groups: readonly string[];
@@ -30,6 +32,8 @@ export interface Wish {
   readonly architectures: readonly number[] | undefined;
   /** Pools of its disks, as far as they are known. */
   readonly pools: readonly string[];
+  /** Paths on the host that its disks share. */
+  readonly paths?: readonly string[];
   /** Networks of its interfaces, by {@link networkKey}. */
   readonly networks: readonly string[];
   /** Members that will not do for a reason that the caller knows, by name. */
@@ -56,6 +60,8 @@ export interface Placement {
 /** Networks of different projects may have the same name. */
 export const networkKey = (project: string, name: string): string => `${project}/${name}`;
 
+export const isDegraded = ({ stalled = [] }: Candidate): boolean => stalled.length > 0;
+
 interface Judged extends Candidate, Verdict {}
 
 const judged = (candidates: readonly Candidate[], wish: Wish, layout: Layout): Judged[] =>
@@ -65,7 +71,10 @@ const judged = (candidates: readonly Candidate[], wish: Wish, layout: Layout): J
   });
 
 const byPreference = (a: Judged, b: Judged): number =>
-  a.cost - b.cost || Number(a.isRestarting === true) - Number(b.isRestarting === true) || a.instanceCount - b.instanceCount;
+  Number(isDegraded(a)) - Number(isDegraded(b)) ||
+  a.cost - b.cost ||
+  Number(a.isRestarting === true) - Number(b.isRestarting === true) ||
+  a.instanceCount - b.instanceCount;
 
 /** The member that keeps the placement rules best. Among equals, as in Incus: the one with the fewest instances, then the first. */
 export function place(candidates: readonly Candidate[], wish: Wish, layout = new Layout()): Placement {
@@ -73,7 +82,8 @@ export function place(candidates: readonly Candidate[], wish: Wish, layout = new
   const refused = new Map<string, string>();
   let best: Judged | undefined;
   const isPreferred = ({ name }: Candidate): boolean => wish.preferred?.includes(name) === true;
-  const hasPreferred = all.some((candidate) => isPreferred(candidate) && candidate.refusal === undefined);
+  const able = all.filter((candidate) => candidate.refusal === undefined);
+  const hasPreferred = able.some((candidate) => isPreferred(candidate) && (!isDegraded(candidate) || able.every(isDegraded)));
   for (const candidate of all) {
     const reason = candidate.refusal ?? (hasPreferred && !isPreferred(candidate) ? 'has no copy of the instance' : undefined);
     if (reason !== undefined) refused.set(candidate.name, reason);
@@ -84,7 +94,9 @@ export function place(candidates: readonly Candidate[], wish: Wish, layout = new
   return { chosen: best?.name, refused, compromise: best?.objection };
 }
 
-function lostTo(best: Judged, { cost, objection, isRestarting, instanceCount }: Judged): string {
+function lostTo(best: Judged, other: Judged): string {
+  const { cost, objection, isRestarting, instanceCount } = other;
+  if (isDegraded(other) && !isDegraded(best)) return 'has a disk that does not answer';
   if (cost > best.cost && objection !== undefined) return objection;
   if (isRestarting === true) return 'is restarting';
   const than = instanceCount === best.instanceCount ? `as many as ${best.name}, which comes first` : `more than ${best.name}`;
@@ -117,5 +129,14 @@ function refusal(candidate: Candidate, wish: Wish): string | undefined {
   if (pool !== undefined) return `does not have the storage pool ${pool}`;
   const network = wish.networks.find((name) => !candidate.networks.has(name));
   if (network !== undefined) return `does not have the network ${network}`;
-  return wish.unfit?.get(candidate.name);
+  return neededStall(candidate, wish) ?? wish.unfit?.get(candidate.name);
+}
+
+function neededStall({ stalled = [] }: Candidate, { pools, paths = [] }: Wish): string | undefined {
+  for (const { kind, name } of stalled) {
+    if (kind === 'pool' && pools.includes(name)) return `gets no answer from the storage pool ${name}`;
+    if (kind === 'mount' && paths.some((path) => `${path}/`.startsWith(`${name}/`)))
+      return `gets no answer from the file system at ${name}`;
+  }
+  return undefined;
 }

@@ -1,6 +1,6 @@
 import { type InstancePlan, liveWish, type MovableInstance } from './evacuation.js';
 import { Layout } from './layout.js';
-import { type Candidate, suitable } from './placement.js';
+import { type Candidate, isDegraded, suitable } from './placement.js';
 import type { Planning } from './planner.js';
 
 /** How busy a member is. */
@@ -72,7 +72,8 @@ export function* planRebalance(input: RebalanceInput): Planning<MovableInstance,
 function targetsOf(instance: MovableInstance, candidates: readonly Candidate[], layout: Layout): string[] {
   const costOn = (member: string): number => layout.judge(instance.wish.labelled, member).cost;
   const now = costOn(instance.location);
-  return suitable(candidates, liveWish(instance), layout).filter((member) => costOn(member) <= now);
+  const healthy = candidates.filter((candidate) => !isDegraded(candidate));
+  return suitable(healthy, liveWish(instance), layout).filter((member) => costOn(member) <= now);
 }
 
 /** The idlest target, unless the answer names a different one. */

@@ -160,7 +160,7 @@ export class FloatingReconciler {
   private isAbandoned({ nodeId, promisedMs, seenAtMs }: FloatingHolder & { readonly seenAtMs: number }, { link }: Wish): boolean {
     if (promisedMs === UNLIMITED || monotonicMs() < seenAtMs + promisedMs) return false;
     const node = this.peers.find(nodeId);
-    if (node === undefined || this.peers.isHeard(node)) return false;
+    if (node === undefined || (this.peers.isHeard(node) && !this.peers.isStalled(node))) return false;
     return link !== '' || this.peers.silentMs(node.identity?.member ?? '') >= SILENT_MS;
   }
 }

@@ -57,7 +57,12 @@ class Host {
       transaction: (work: Parameters<Store['transaction']>[0]) => asked(() => store.transaction(work)),
     } as unknown as Store;
     const member = { id: this.id } as ThisMember;
-    const peers = { gate: { has: () => true }, find: (id: number) => hosts[id - 1], isHeard: (host: Host) => host.isHeard };
+    const peers = {
+      gate: { has: () => true },
+      find: (id: number) => hosts[id - 1],
+      isStalled: () => false,
+      isHeard: (host: Host) => host.isHeard,
+    };
     const wishes = {
       ...{ self: this.id, hasCandidates: true, forget: () => undefined, api: { write: async () => undefined } },
       now: () => new Map(this.isEligible ? [[ADDRESS, { link: 'eth0', isReady: true, isPreferred: this.id === 1 }]] : []),

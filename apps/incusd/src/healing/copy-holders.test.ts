@@ -38,13 +38,14 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-async function chosen(interval: string, enforcement: string, member?: string): Promise<string> {
+async function chosen(interval: string, enforcement: string, member?: string, degraded?: string): Promise<string> {
   const keys = { 'replication.interval': interval, 'placement.enforcement': enforcement };
   await store.transaction(async (tx) => patchInstanceConfig(tx, getInstance(tx, 'default', 'web').id, keys));
   const failovers = new Failovers(store, new PlacementFacts({} as never, { name: 'b' } as never), pino({ level: 'silent' }));
   const candidates = ['b', 'c'].map((name) => ({
     ...{ name, unavailable: undefined, scheduler: 'all', groups: [], architectures: [2], instanceCount: 0 },
     ...{ pools: new Set(['pool']), networks: new Set<string>() },
+    stalled: name === degraded ? [{ kind: 'mount', name: '/nas' }] : [],
   }));
   return store.readNow((view) => failovers.choose(view, planOf(view), { member, isLost: true }, candidates).name);
 }
@@ -56,4 +57,11 @@ test('a preferred rule takes an older copy only if that is within one interval o
 test('a required rule excludes a copy, also one that the user names', async () => {
   expect(await chosen('1m', 'required')).toBe('c');
   await expect(chosen('1m', 'required', 'b')).rejects.toThrow('b: has "twin" (label "web": spread, required)');
+});
+
+test('a holder with a stalled share is avoided only for a copy within one interval of the newest', async () => {
+  await store.transaction(async (tx) => patchInstanceConfig(tx, getInstance(tx, 'default', 'web').id, { 'placement.label': 'alone' }));
+  expect(await chosen('5m', 'preferred')).toBe('b');
+  expect(await chosen('5m', 'preferred', undefined, 'b')).toBe('c');
+  expect(await chosen('1m', 'preferred', undefined, 'b')).toBe('b');
 });

@@ -32,15 +32,22 @@ export function needsConsent(view: View, plan: ReplicationPlan, nodeId: number, 
 /**
  * The holders in the order in which a failover tries them. First come those that the instances which must stay with this one can follow to.
  * A preferred rule costs at most one replication interval of data: it decides only among the copies that are that close to the newest.
+ * @param degraded Members with a stalled pool or share. They are avoided at the same cost at most.
  */
-export function rankedHolders(view: View, plan: ReplicationPlan, instance: Labelled | undefined, layout: Layout): NodeRecord[] {
+export function rankedHolders(
+  view: View,
+  plan: ReplicationPlan,
+  instance: Labelled | undefined,
+  layout: Layout,
+  degraded: readonly string[] = [],
+): NodeRecord[] {
   const holders = holdersOf(plan);
-  if (instance === undefined) return holders;
+  if (instance === undefined && degraded.length === 0) return holders;
   const takenMs = (node: NodeRecord | undefined): number =>
     Date.parse(completeCopies(plan).find(({ nodeId }) => nodeId === node?.id)?.takenAt ?? '');
   const oldestMs = takenMs(holders[0]) - replicationIntervalMs(plan.instance.expandedConfig);
-  const followers = layout.others(instance).flatMap(({ project, name, rule, standing }) => {
-    const tie = [instance.rule, rule].find(({ policy, isRequired }) => policy === 'together' && isRequired);
+  const followers = (instance === undefined ? [] : layout.others(instance)).flatMap(({ project, name, rule, standing }) => {
+    const tie = [instance?.rule, rule].find((one) => one?.policy === 'together' && one.isRequired);
     if (tie === undefined || standing !== 'leaving') return [];
     return [{ scope: tie.scope, copies: holdersOf(planReplication(view, getInstance(view, project, name), isSharedPool)) }];
   });
@@ -48,8 +55,9 @@ export function rankedHolders(view: View, plan: ReplicationPlan, instance: Label
     .map((node) => ({
       node,
       left: followers.filter(({ scope, copies }) => !copies.some(({ name }) => layout.isSamePlace(scope, name, node.name))).length,
+      isAvoided: takenMs(node) < oldestMs || degraded.includes(node.name),
       cost: takenMs(node) >= oldestMs ? layout.judge(instance, node.name).cost : Number.MAX_SAFE_INTEGER,
     }))
-    .sort((a, b) => a.left - b.left || a.cost - b.cost)
+    .sort((a, b) => a.left - b.left || Number(a.isAvoided) - Number(b.isAvoided) || a.cost - b.cost)
     .map(({ node }) => node);
 }

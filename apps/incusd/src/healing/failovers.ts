@@ -17,7 +17,7 @@ import {
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
-import { place } from '@incus/scheduler/placement.js';
+import { isDegraded, place } from '@incus/scheduler/placement.js';
 import { clock } from '../clock.js';
 import { eventOf } from '../instances/core/instance-events.js';
 import { PlacementFacts } from '../instances/core/placement-facts.js';
@@ -78,8 +78,9 @@ export class Failovers {
     const wish = this.facts.wish(view, project, { devices, architectures: [architecture], group: '', labelled });
     const layout = layoutFor(view, labelled);
     if (isLost) layout.markLeaving(location);
+    const degraded = candidates.filter(isDegraded).map((one) => one.name);
     const reasons: string[] = [];
-    for (const node of rankedHolders(view, plan, labelled, layout).filter((one) => member === undefined || one.name === member)) {
+    for (const node of rankedHolders(view, plan, labelled, layout, degraded).filter((one) => member === undefined || one.name === member)) {
       const own = candidates.filter((one) => one.name === node.name);
       const reason =
         place(own, { ...wish, isByHand: true }, layout).refused.get(node.name) ??

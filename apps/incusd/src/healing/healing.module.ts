@@ -26,10 +26,13 @@ import { ManualFailover } from './manual-failover.js';
 import { PoolAnswersController } from './pool-answers.controller.js';
 import { SilentPools } from './silent-pools.js';
 import { VolumeSurrender } from './volume-surrender.js';
+import { StalledMembers } from './stalled-members.js';
+import { StalledLease } from './stalled-lease.js';
+import { LeasesController } from './leases.controller.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ReplicationModule, ServerModule, StorageModule],
-  controllers: [FailoverController, PoolAnswersController],
+  controllers: [FailoverController, LeasesController, PoolAnswersController],
   providers: [
     FailoverPlans,
     Failovers,
@@ -48,6 +51,8 @@ import { VolumeSurrender } from './volume-surrender.js';
     PoolEvacuation,
     SharedInstances,
     SilentPools,
+    StalledLease,
+    StalledMembers,
     VolumeSurrender,
   ],
   exports: [FailoverPlans],

@@ -14,6 +14,7 @@ import { MemberHealing } from './member-healing.js';
 import { sharedInstances } from './shared-roots.js';
 import { fencedByMs, healingThresholdMs, suspicionMsOf } from './terms.js';
 import { healable } from './failovers.js';
+import { StalledMembers } from './stalled-members.js';
 
 const ROUND_MS = 500;
 /** What found no place is tried again, in milliseconds. */
@@ -39,6 +40,7 @@ export class HealingService {
     @StoreOf private readonly store: Store,
     @PeersOf private readonly peers: Peers,
     @Inject(MemberHealing) private readonly healing: MemberHealing,
+    @Inject(StalledMembers) private readonly stalled: StalledMembers,
     @Log private readonly log: Log,
   ) {}
 
@@ -77,10 +79,15 @@ export class HealingService {
 
   private async careFor(node: NodeRecord, thresholdMs: number): Promise<void> {
     const now = performance.now();
-    const silentMs = this.peers.silentWhileLeadingMs(node.identity?.member ?? '');
+    const member = node.identity?.member ?? '';
+    const isStalled = this.peers.isStalled(node);
+    const silentMs = isStalled ? this.peers.stalledWhileLeadingMs(member) : this.peers.silentWhileLeadingMs(member);
     const { leaseMs, fence } = this.store.readNow((view) => ({ leaseMs: findLeaseMs(view, node.id), fence: findFence(view, node.id) }));
     if (leaseMs === undefined || node.state === 'evacuated' || silentMs < suspicionMsOf(thresholdMs)) return;
-    if (fence === undefined) return this.fence(node);
+    if (fence === undefined) {
+      if (!isStalled || (await this.stalled.shouldFence(node, silentMs, thresholdMs))) await this.fence(node);
+      return;
+    }
     const fencedMs = now - since(this.fencedSince, fence.token, now);
     if (fencedMs < fencedByMs(leaseMs) || silentMs < thresholdMs || now < (this.nextTry.get(fence.token) ?? 0)) return;
     this.nextTry.set(fence.token, now + RETRY_MS);

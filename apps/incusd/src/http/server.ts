@@ -150,10 +150,11 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
     const node = options.router?.targetOf(request.method, request.url, request.caller);
     if (node === undefined || options.router === undefined) {
       options.auditor?.begun(request);
+      options.router?.requireSystemDisk(request.method, request.url);
       options.repeated?.prepare(request);
       return options.router?.takeVolume(request.method, request.url, request.caller);
     }
-    if (isRemembered(request) && options.router.isSilent(node)) return undefined;
+    if (isRemembered(request) && (options.router.isSilent(node) || options.router.isStalled(node))) return undefined;
     void reply.hijack();
     return passOn(options.router, node, request, reply);
   });

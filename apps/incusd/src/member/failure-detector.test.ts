@@ -165,3 +165,16 @@ test.each([
     expect(detector.isExpected('other')).toBe(isExpected);
   },
 );
+
+test('a request outlasts a short stall of its member, and a session outlasts a long one', () => {
+  const detector = new FailureDetector(() => ({ members: [{ id: 'other', reachable: true, isStalled: true }] }) as unknown as LogStatus);
+  const request = new Request();
+  const session = new Request();
+  detector.livenessOf('other').endWith(request);
+  detector.livenessOf('other').endWithSilence(session);
+  detector.round(15_000);
+  expect(request.failure).toBeUndefined();
+  detector.round(5_000);
+  expect(request.failure).toBe('its system disk does not answer');
+  expect(session.failure).toBeUndefined();
+});

@@ -1,5 +1,6 @@
 import type { LogMemberId, LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import { DEFAULT_TRANSPORT_LIMITS } from '@incus/cluster/runtime/transport/transport-options.js';
+import { isStalled } from '@incus/db/store/proposals.js';
 import { until } from '../deadline.js';
 import { everyRound } from './rounds.js';
 import { isPaused, type Presence, presenceIn } from './presence.js';
@@ -17,6 +18,16 @@ const REQUEST_PATIENCE: Patience = { silentMs: 3_500, waitedMs: 1_000 };
 const PAUSE_PATIENCE_MS = 15_000;
 const PAUSE_LOOK_MS = 10;
 
+/** Work that has begun on a member outlasts a stall of its disk for this long. After that the member counts as silent. */
+const STALL_GRACE_MS = 15_000;
+
+/** The cause of the Fault for a member whose disk is stalled. */
+export class DiskStalled extends Error {
+  constructor() {
+    super('its system disk does not answer');
+  }
+}
+
 /** When to give up waiting for a member: both times have to be over. */
 export interface Patience {
   readonly silentMs: number;
@@ -33,12 +44,15 @@ export interface Pending {
 /** What a client of another member's API knows about that member. */
 export interface Liveness {
   readonly isSilent: () => boolean;
+  readonly isStalled: () => boolean;
   /** See {@link FailureDetector.isExpected}. */
   readonly isExpected: () => boolean;
   /** Resolves when the member serves, or is no longer expected. */
   readonly whenBack: () => Promise<void>;
   /** Ends a request when the member is given up. Until then it may take any time. */
   readonly endWith: (pending: Pending) => void;
+  /** As `endWith`, for a session such as a console. It needs no disk, so it outlasts a stall. */
+  readonly endWithSilence: (pending: Pending) => void;
 }
 
 /** A member that has said that it starts or restarts. */
@@ -66,6 +80,7 @@ interface Wait {
 export class FailureDetector {
   /** Members that leave for good stay here: they are few. */
   private readonly silent = new Map<LogMemberId, number>();
+  private readonly stalled = new Map<LogMemberId, number>();
   private readonly waits = new Map<LogMemberId, Set<Wait>>();
   private readonly paused = new Map<LogMemberId, Pause>();
   private leadingMs = 0;
@@ -96,9 +111,12 @@ export class FailureDetector {
 
   /** @param passedMs Since the last round. */
   round(passedMs = ROUND_MS): void {
-    const { role, members } = this.status();
+    const status = this.status();
+    const { role, members } = status;
     this.leadingMs = role === 'leader' ? this.leadingMs + passedMs : 0;
     for (const { id, reachable, note } of members) {
+      if (isStalled(status, id)) this.stalled.set(id, (this.stalled.get(id) ?? 0) + passedMs);
+      else this.stalled.delete(id);
       const paused = this.pauseOf(id, presenceIn(note));
       if (paused !== undefined && !reachable) void this.probe(id, paused);
       if (reachable) this.silent.delete(id);
@@ -117,6 +135,20 @@ export class FailureDetector {
   /** @returns Undefined for a member that is not in the log, such as one that was just removed. */
   isHeard(member: LogMemberId): boolean | undefined {
     return this.status().members.find(({ id }) => id === member)?.reachable;
+  }
+
+  /** It is heard, and says that the disk of its database does not answer. */
+  isStalled(member: LogMemberId): boolean {
+    return isStalled(this.status(), member);
+  }
+
+  /** Since the member reported the stall. 0 without one. */
+  stalledMs(member: LogMemberId): number {
+    return this.stalled.has(member) && this.isStalled(member) ? (this.stalled.get(member) ?? 0) : 0;
+  }
+
+  stalledWhileLeadingMs(member: LogMemberId): number {
+    return Math.min(this.stalledMs(member), this.leadingMs);
   }
 
   /** What the member last said about itself. */
@@ -155,10 +187,10 @@ export class FailureDetector {
     paused.isProbing = false;
   }
 
-  /** 0 while the member is heard. For a member that is not in the log: since the first question. */
+  /** 0 while the member is heard, unless it has been stalled for long. For a member that is not in the log: since the first question. */
   silentMs(member: LogMemberId): number {
     const isHeard = this.isHeard(member);
-    if (isHeard === true) return 0;
+    if (isHeard === true) return Math.max(0, this.stalledMs(member) - STALL_GRACE_MS);
     const silentMs = this.silent.get(member) ?? 0;
     if (isHeard === undefined) this.silent.set(member, silentMs);
     return silentMs;
@@ -191,14 +223,19 @@ export class FailureDetector {
       isSilent: () => this.isHeard(member) === false,
       isExpected: () => this.isExpected(member),
       whenBack: () => this.whenBack(member),
-      endWith: (pending) => {
-        const end = this.wait(member, REQUEST_PATIENCE, () => {
-          // A member that was removed cleans up and answers, although the log does not listen to it.
-          if (this.isHeard(member) === false && !this.isExpected(member)) pending.destroy(new Error('the member does not respond'));
-        });
-        pending.once('close', end);
-      },
+      isStalled: () => this.isStalled(member),
+      endWith: (pending) => this.endWith(member, pending, { outlastsStall: false }),
+      endWithSilence: (pending) => this.endWith(member, pending, { outlastsStall: true }),
     };
+  }
+
+  private endWith(member: LogMemberId, pending: Pending, { outlastsStall }: { readonly outlastsStall: boolean }): void {
+    const end = this.wait(member, REQUEST_PATIENCE, () => {
+      // A member that was removed cleans up and answers, although the log does not listen to it.
+      if (this.isHeard(member) === false && !this.isExpected(member)) pending.destroy(new Error('the member does not respond'));
+      else if (!outlastsStall && this.isStalled(member)) pending.destroy(new DiskStalled());
+    });
+    pending.once('close', end);
   }
 }
 

@@ -2,13 +2,13 @@ import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 
-/** How many more members may fail at once without loss of the quorum; negative without one. A member with a full disk stores nothing. */
+/** How many more members may fail at once without loss of the quorum; negative without one. A member with a full or stalled disk stores nothing. */
 export function faultTolerance(
   { members, role, external }: Pick<LogStatus, 'members' | 'role' | 'external'>,
   nodes: readonly Pick<NodeRecord, 'identity' | 'roles'>[] = [],
 ): number {
   if (role === 'stopped' || external?.problem !== undefined) return -1;
-  const working = members.filter(({ reachable, isFull }) => reachable && isFull !== true);
+  const working = members.filter(({ reachable, isFull, isStalled }) => reachable && isFull !== true && isStalled !== true);
   // An external log has its own quorum, and any one member can serve, except a witness.
   const witnesses = new Set(nodes.filter(isWitness).map(({ identity }) => identity?.member));
   if (external !== undefined) return working.filter(({ id }) => !witnesses.has(id)).length - 1;

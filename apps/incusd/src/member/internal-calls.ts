@@ -297,6 +297,14 @@ export const INTERNAL_CALLS = {
     reply: nothing,
     isRepeatable: true,
   },
+  confirmLease: {
+    method: 'POST',
+    path: '/internal/cluster/confirm-lease',
+    request: z.object({ node: integer }),
+    // Null if that member has no lease, or is fenced.
+    reply: json<{ readonly lease_ms: number | null }>(),
+    isRepeatable: true,
+  },
   awaitRelease: {
     method: 'POST',
     path: '/internal/cluster/handovers/await-release',

@@ -9,7 +9,7 @@ import { withoutBrackets } from '@incus/base/host-port.js';
 import { codeOfStatus } from '@incus/client/api-error.js';
 import { clock } from '../clock.js';
 import { type ServerCertificate, tlsOptionsOf } from './certificate.js';
-import type { Liveness } from './failure-detector.js';
+import { DiskStalled, type Liveness } from './failure-detector.js';
 import { type CallName, internalRequest, type ReplyOf, type RequestOf } from './internal-calls.js';
 import { arrivalOf, isReading, onceSecure, unanswered } from './unanswered.js';
 
@@ -74,12 +74,15 @@ export class MemberClient {
 
   /**
    * Holds an exchange while the member restarts, and repeats one that the restart kept from arriving. Exchanges about an operation
-   * are tried at once: the stopping daemon waits for its operations, and they may wait for these.
+   * are tried at once: the stopping daemon waits for its operations, and they may wait for these. All others fail at once while the
+   * member's disk is stalled.
    * @param mayRepeat Asked after a failure that did nothing on the member.
    */
   async acrossRestart<T>(path: string, exchange: () => Promise<T>, mayRepeat = (): boolean => true): Promise<T> {
     const { liveness } = this;
-    if (liveness?.isExpected() === true && !path.startsWith('/1.0/operations/')) await liveness.whenBack();
+    const isNewWork = !path.startsWith('/1.0/operations/');
+    if (isNewWork && liveness?.isStalled() === true) throw unanswered(this.whom, true, false, new DiskStalled());
+    if (isNewWork && liveness?.isExpected() === true) await liveness.whenBack();
     try {
       return await exchange();
     } catch (error) {
@@ -181,7 +184,7 @@ export class MemberClient {
 
   /** For a connection that one of its requests became. */
   endWithMember(connection: Duplex): void {
-    this.liveness?.endWith(connection);
+    this.liveness?.endWithSilence(connection);
   }
 
   /** The options with which a request to this member is made. */

@@ -1,7 +1,7 @@
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { conflict, faultFrom, notFound } from '@incus/base/fault.js';
+import { conflict, Fault, faultFrom, notFound } from '@incus/base/fault.js';
 import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
@@ -29,6 +29,7 @@ import { holderOfBucketBackup } from '@incus/db/repositories/storage/exports.rep
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { requireSameInstance } from './same-instance.js';
 import { lingerAfterRefusal } from './refused-uploads.js';
+import { hasStalledSystem } from './presence.js';
 
 /** Hop-by-hop, or answered for by the connection between members itself: the other member is told who asks, not how that was proved. */
 const NOT_PASSED_ON = new Set([
@@ -117,7 +118,9 @@ export class MemberRouter {
     const node = this.store.readNow((view) => {
       if (collection === 'instances' && name !== undefined && name !== '') {
         const owner = ownerOfInstance(view, caller.project, name);
-        return owner !== undefined && method === 'GET' && isInDatabase(rest) && this.isOffline(owner) ? undefined : owner;
+        return owner !== undefined && method === 'GET' && isInDatabase(rest) && (this.isOffline(owner) || this.isStalled(owner))
+          ? undefined
+          : owner;
       }
       if (collection === 'x-replication' && rest[0] === 'sync') return ownerOfInstance(view, caller.project, name ?? '');
       if (collection === 'operations' && name !== undefined && name !== '') {
@@ -151,6 +154,18 @@ export class MemberRouter {
     if (objects !== undefined && node === undefined && this.thisMember.isWitness && isTrusted(caller))
       return serverForWitness(nodesNow(this.store), (server) => this.isServing(server));
     return node === undefined || node.id === this.thisMember.id ? undefined : node;
+  }
+
+  /**
+   * A change would block this thread in SQLite until the disk is back, and with it health and the renewal of the lease.
+   * @throws Fault `unavailable` for a change while the disk of this member's database is stalled
+   */
+  requireSystemDisk(method: string, url: string): void {
+    if (isReading(method) || !url.startsWith('/1.0')) return;
+    const { logId, isClustered, name } = this.thisMember;
+    if (!this.failureDetector.isStalled(logId) && !hasStalledSystem(this.failureDetector.presenceOf(logId))) return;
+    const whose = isClustered ? `cluster member "${name}"` : 'the server';
+    throw new Fault('unavailable', `The system disk of ${whose} does not answer. Check it, then try again`);
   }
 
   /**
@@ -229,7 +244,13 @@ export class MemberRouter {
   }
 
   private isServing(node: NodeRecord): boolean {
-    return !this.isSilent(node) && this.failureDetector.presenceOf(node.identity?.member ?? '')?.phase === 'serving';
+    return (
+      !this.isSilent(node) && !this.isStalled(node) && this.failureDetector.presenceOf(node.identity?.member ?? '')?.phase === 'serving'
+    );
+  }
+
+  isStalled(node: Pick<NodeRecord, 'identity'>): boolean {
+    return this.failureDetector.isStalled(node.identity?.member ?? '');
   }
 
   isSilent(node: Pick<NodeRecord, 'identity'>): boolean {

@@ -296,6 +296,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   claimMember: 22,
   clock: 24,
   compareDisk: 21,
+  confirmLease: 25,
   cpus: 19,
   glances: 20,
   health: 19,

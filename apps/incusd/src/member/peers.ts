@@ -10,13 +10,14 @@ import type { Caller } from '../access/caller.js';
 import { until } from '../deadline.js';
 import { port } from '../port.js';
 import type { WebSocket } from 'ws';
-import type { FailureDetector, Patience } from './failure-detector.js';
+import { DiskStalled, type FailureDetector, type Patience } from './failure-detector.js';
 import { type CallName, INTERNAL_SOCKETS, internalRequest, type ReplyOf, type RequestOf, type SocketName } from './internal-calls.js';
 import type { MemberClient, MemberRequest } from './member-client.js';
 import type { MemberRouter } from './member-router.js';
 import type { ThisMember } from './this-member.js';
 import { isLeaving, isPaused, type Presence } from './presence.js';
 import { VersionGate } from './version-gate.js';
+import { unanswered } from './unanswered.js';
 
 /** What one of the others said: a value, or why there is none. */
 export type PeerAnswer<T> =
@@ -72,6 +73,11 @@ export class Peers {
 
   /** A request to it can be expected to succeed: it serves, or it restarts and the request waits for that. */
   isReachable(node: NodeRecord): boolean {
+    return node.id === this.thisMember.id || (this.isUp(node) && !this.isStalled(node));
+  }
+
+  /** As {@link isReachable}, but also with a stalled disk: its guests and its network still work. */
+  isUp(node: NodeRecord): boolean {
     const member = node.identity?.member ?? '';
     if (node.id === this.thisMember.id) return true;
     if (this.hasLeft(member)) return false;
@@ -111,6 +117,25 @@ export class Peers {
     return this.store.log.status().members.some((one) => one.id === node.identity?.member && one.isFull === true);
   }
 
+  /** The disk of its database does not answer. */
+  isStalled(node: NodeRecord): boolean {
+    return this.failureDetector.isStalled(node.identity?.member ?? '');
+  }
+
+  /**
+   * Stops waiting for a request when the member reports a stalled disk. The request stays open, so it takes effect after a short stall.
+   * @throws Fault `unavailable`
+   */
+  unlessStalled<T>(node: NodeRecord, answer: Promise<T>): Promise<T> {
+    let end = (): void => undefined;
+    const stalled = new Promise<never>((_, reject) => {
+      end = this.waitFor(node, { silentMs: 0, waitedMs: 0 }, () => {
+        if (this.isStalled(node)) reject(unanswered(`Cluster member "${node.name}"`, true, true, new DiskStalled()));
+      });
+    });
+    return Promise.race([answer, stalled]).finally(end);
+  }
+
   /** See `FailureDetector`, as the following. @param member Its id in the log. */
   silentMs(member: string): number {
     return this.failureDetector.silentMs(member);
@@ -118,6 +143,14 @@ export class Peers {
 
   silentWhileLeadingMs(member: string): number {
     return this.failureDetector.silentWhileLeadingMs(member);
+  }
+
+  stalledMs(member: string): number {
+    return this.failureDetector.stalledMs(member);
+  }
+
+  stalledWhileLeadingMs(member: string): number {
+    return this.failureDetector.stalledWhileLeadingMs(member);
   }
 
   sinceHeartbeatMs(member: string): number {
@@ -236,7 +269,7 @@ export class Peers {
       this.reachable()
         .filter((node) => !skipsWitnesses || !isWitness(node))
         .map((node) =>
-          ask(node).then(
+          this.unlessStalled(node, ask(node)).then(
             (value): PeerAnswer<T> => ({ node, value }),
             (error: unknown): PeerAnswer<T> => ({ node, value: undefined, error }),
           ),

@@ -11,6 +11,13 @@ import { RELEASE } from '@incus/api/server/release.js';
  */
 export type MemberPhase = 'starting' | 'serving' | 'draining' | 'restarting' | 'stopping';
 
+export interface StalledDisk {
+  /** `system`, `pool`, `mount`, or a kind of a newer release. */
+  readonly kind: string;
+  /** The name of a pool, or a path. */
+  readonly name: string;
+}
+
 /** What a member says about itself in its pings. Release 0.1.0 says nothing. */
 export interface Presence {
   /** A {@link MemberPhase}, or a phase of a newer release. */
@@ -18,13 +25,20 @@ export interface Presence {
   readonly version: string;
   /** Differs for each process. */
   readonly boot: string;
+  readonly stalled?: readonly StalledDisk[] | undefined;
 }
 
-const PresenceSchema = z.object({ phase: z.string(), version: z.string(), boot: z.string() }) satisfies z.ZodType<Presence>;
+const PresenceSchema = z.object({
+  phase: z.string(),
+  version: z.string(),
+  boot: z.string(),
+  stalled: z.array(z.object({ kind: z.string(), name: z.string() })).optional(),
+}) satisfies z.ZodType<Presence>;
 
 export const BOOT = randomBytes(4).toString('hex');
 
-export const noteOf = (phase: MemberPhase): string => JSON.stringify({ phase, version: RELEASE, boot: BOOT } satisfies Presence);
+export const noteOf = (phase: MemberPhase, stalled: readonly StalledDisk[] = []): string =>
+  JSON.stringify({ phase, version: RELEASE, boot: BOOT, stalled: stalled.length > 0 ? stalled : undefined } satisfies Presence);
 
 /** Each request to another member looks at its note. */
 const parsed = new Map<string, Presence | undefined>();
@@ -44,6 +58,9 @@ export const isPaused = (presence: Presence | undefined): boolean => presence?.p
 /** It has said that it is about to stop. */
 export const isLeaving = (presence: Presence | undefined): boolean =>
   ['draining', 'restarting', 'stopping'].includes(presence?.phase ?? '');
+
+export const hasStalledSystem = (presence: Presence | undefined): boolean =>
+  presence?.stalled?.some(({ kind }) => kind === 'system') === true;
 
 function parse(note: string): Presence | undefined {
   try {

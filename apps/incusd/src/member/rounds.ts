@@ -84,7 +84,7 @@ const isAlone = (log: Log): boolean => {
 
 const isWhole = (log: Log): boolean => {
   const { leader, members } = log.status();
-  return leader !== undefined && members.every(({ reachable }) => reachable);
+  return leader !== undefined && members.every(({ reachable, isStalled }) => reachable && isStalled !== true);
 };
 
 /** Until the next round of a pace, in milliseconds: the next multiple of it, but not the one that is being served. */

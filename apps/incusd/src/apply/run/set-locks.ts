@@ -97,7 +97,9 @@ export class SetLocks {
     if (id === '') return false;
     if (nodeId === this.thisMember.id) return this.operations.has(id) && !this.operations.get(id).isFinal;
     const node = nodeId === null ? undefined : this.peers.find(nodeId);
-    if (node === undefined || !this.peers.isReachable(node)) return false;
+    if (node === undefined || !this.peers.isUp(node)) return false;
+    // A run outlasts a short stall.
+    if (this.peers.isStalled(node)) return this.peers.silentMs(node.identity?.member ?? '') === 0;
     return this.peers.ask<OperationRecord>(node, { method: 'GET', path: `/1.0/operations/${id}` }).then(
       ({ status_code: status }) => !isFinalStatus(status),
       (error: unknown) => !(error instanceof Fault && error.kind === 'not-found'),

@@ -2,6 +2,7 @@ import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
+import { isStalled } from '@incus/db/store/proposals.js';
 import type { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
 import { handOver } from './hand-over.js';
@@ -65,7 +66,10 @@ export class RolesReconciler {
   private async round(): Promise<void> {
     const status = this.store.log.status();
     this.noteFullDisks(status);
-    if (status.role === 'leader' && this.fullSinceMs.has(status.self) && (await this.leaveTheLead(status))) return;
+    const isStalledHere = isStalled(status, status.self);
+    // The embedded log hands over by itself then.
+    if (isStalledHere && status.external === undefined) return;
+    if (status.role === 'leader' && (isStalledHere || this.fullSinceMs.has(status.self)) && (await this.leaveTheLead(status))) return;
     if (status.role === 'leader' && (await this.leaveToServer(status))) return;
     const change = status.role === 'leader' ? nextChange(status, this.votersMax(), this.factsOf()) : undefined;
     if (change !== undefined) await this.store.log.change(change);
@@ -82,12 +86,14 @@ export class RolesReconciler {
     }
   }
 
-  /** A leader with a full disk accepts no changes. @returns Whether a different voter can lead. */
+  /** A leader with a full or stalled disk cannot do its work. @returns Whether a different voter can lead. */
   private async leaveTheLead(status: LogStatus): Promise<boolean> {
-    const heir = status.members.find((one) => one.kind === 'voter' && one.id !== status.self && one.reachable && one.isFull !== true);
+    const heir = status.members.find(
+      (one) => one.kind === 'voter' && one.id !== status.self && one.reachable && one.isFull !== true && one.isStalled !== true,
+    );
     if (heir === undefined) return false;
     await this.store.log.transferLeadership(heir.id);
-    this.log.info({ heir: heir.id }, 'disk full: leadership moved to another member');
+    this.log.info({ heir: heir.id }, 'disk full or stalled: leadership moved to another member');
     return true;
   }
 
@@ -119,7 +125,7 @@ export class RolesReconciler {
     // A log member without a database row has no failure domain to share.
     return {
       isGone: (id) => this.peers.silentWhileLeadingMs(id) > VOTER_PATIENCE_MS || this.fullMs(id) > VOTER_PATIENCE_MS,
-      isLeaving: (id) => this.peers.isLeaving(id) || this.fullSinceMs.has(id),
+      isLeaving: (id) => this.peers.isLeaving(id) || this.fullSinceMs.has(id) || isStalled(this.store.log.status(), id),
       domainOf: (id) => domains.get(id) ?? id,
     };
   }

@@ -4,7 +4,7 @@ import type { LogMemberStatus, LogStatus } from '@incus/cluster/ports/replicated
 export interface MemberFacts {
   /** Offline or with a full disk for so long that a different member should replace it as a voter. */
   isGone(id: string): boolean;
-  /** About to stop, unreachable, or with a full disk. */
+  /** About to stop, unreachable, or with a full or stalled disk. */
   isLeaving(id: string): boolean;
   /** Members of one failure domain are likely to fail together. */
   domainOf(id: string): string;
@@ -28,7 +28,7 @@ export function heirsOf(status: LogStatus, facts: MemberFacts, without?: string)
   const present = votersOf(status).filter((member) => member.id !== without && !facts.isGone(member.id));
   const crowd = (id: string): number => present.filter((voter) => facts.domainOf(voter.id) === facts.domainOf(id)).length;
   return status.members
-    .filter((member) => member.kind === 'learner' && member.reachable && !facts.isLeaving(member.id))
+    .filter((member) => member.kind === 'learner' && member.reachable && member.isStalled !== true && !facts.isLeaving(member.id))
     .filter((member) => status.role !== 'leader' || (member.match ?? 0) > 0)
     .map((member, at) => ({ member, at, crowd: crowd(member.id) }))
     .toSorted((a, b) => a.crowd - b.crowd || a.at - b.at)

@@ -1,5 +1,6 @@
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { presenceIn, type StalledDisk } from '../../member/presence.js';
 
 export interface Health {
   readonly status: 'Online' | 'Offline' | 'Evacuated' | 'Evacuating' | 'Restoring';
@@ -17,6 +18,8 @@ export interface Observation {
   readonly hasLeft: boolean;
   /** As the member last said; undefined for release 0.1.0. */
   readonly phase?: string | undefined;
+  /** Since it reported that the disk of its database does not answer. */
+  readonly stalledMs?: number;
   readonly nowMs: number;
 }
 
@@ -30,7 +33,7 @@ const PHASE_MESSAGES: ReadonlyMap<string, string> = new Map([
 /** The status that operators see. @param thresholdMs A member without a heartbeat for this long is offline. */
 export function healthOf(
   node: NodeRecord,
-  { status, sinceHeartbeatMs, hasLeft, phase = '', nowMs }: Observation,
+  { status, sinceHeartbeatMs, hasLeft, phase = '', stalledMs = 0, nowMs }: Observation,
   thresholdMs: number,
 ): Health {
   const member = node.identity?.member ?? '';
@@ -44,14 +47,25 @@ export function healthOf(
     const heardAt = new Date(nowMs - silentMs).toISOString();
     return { status: 'Offline', message: `No heartbeat for ${seconds(silentMs)} (${heardAt})`, isReachable, silentMs };
   }
-  if (node.state === 'evacuated') return { status: 'Evacuated', message: 'Unavailable due to maintenance', isReachable };
-  if (node.state === 'evacuating') return { status: 'Evacuating', message: 'Unavailable due to maintenance', isReachable };
-  if (node.state === 'restoring') return { status: 'Restoring', message: 'Unavailable due to maintenance', isReachable };
+  const isStalled = isReachable && inLog?.isStalled === true;
+  const disks = isStalled ? [{ kind: 'system', name: '' }] : (presenceIn(inLog?.note)?.stalled ?? []);
+  const stalls = isReachable ? disks.map((disk) => `${titleOf(disk)} does not answer`).join('. ') : '';
+  if (isStalled && stalledMs >= thresholdMs) return { status: 'Offline', message: stalls, isReachable };
+  const maintenance = stalls || 'Unavailable due to maintenance';
+  if (node.state === 'evacuated') return { status: 'Evacuated', message: maintenance, isReachable };
+  if (node.state === 'evacuating') return { status: 'Evacuating', message: maintenance, isReachable };
+  if (node.state === 'restoring') return { status: 'Restoring', message: maintenance, isReachable };
   if (isReachable && inLog?.isFull === true) return { status: 'Online', message: 'The disk that holds the database is full', isReachable };
+  if (stalls !== '') return { status: 'Online', message: stalls, isReachable };
   const message = isReachable
     ? (PHASE_MESSAGES.get(phase) ?? 'Fully operational')
     : `No heartbeat for ${seconds(silentMs)}; not yet considered offline`;
   return { status: 'Online', message, isReachable };
+}
+
+function titleOf({ kind, name }: StalledDisk): string {
+  if (kind === 'system') return 'The system disk';
+  return kind === 'pool' ? `Storage pool "${name}"` : `The file system at "${name}"`;
 }
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)}s`;

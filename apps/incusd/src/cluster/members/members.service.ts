@@ -106,7 +106,8 @@ export class MembersService {
     const member = node.identity?.member ?? '';
     const [sinceHeartbeatMs, hasLeft] = [this.peers.sinceHeartbeatMs(member), this.peers.hasLeft(member)];
     const phase = this.peers.presenceOf(node)?.phase;
-    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, nowMs: clock.nowMs() }, offlineMs);
+    const stalledMs = this.peers.stalledMs(member);
+    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, stalledMs, nowMs: clock.nowMs() }, offlineMs);
     // Other members may still reach it: only the leader's view counts for the cluster.
     if (health.isReachable || status.leader === status.self) return health;
     return { ...health, message: `${health.message}, as seen from ${this.thisMember.name}` };

@@ -51,7 +51,7 @@ export class PeerEvents {
 
   private round(): void {
     this.hub.hearsOthers = this.peers.hearsOthers();
-    const nodes = this.hub.hearsOthers ? this.peers.reachable() : [];
+    const nodes = this.hub.hearsOthers ? this.peers.others().filter((node) => this.peers.isUp(node)) : [];
     for (const [id, socket] of this.sockets) if (!nodes.some((node) => node.id === id)) socket.terminate();
     for (const node of nodes) if (!this.sockets.has(node.id)) this.listen(node);
     // A member that is not subscribed to on purpose does not count as silent.

@@ -1,7 +1,7 @@
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../access/caller.js';
-import type { ClusterFacts, Member } from '../facts/cluster-facts.js';
-import { type Check, counted, duration, type Finding, incus, ofEachMember, onHost, READ_LOG, RESTART } from './check.js';
+import type { Answer, ClusterFacts, Member } from '../facts/cluster-facts.js';
+import { type Check, counted, duration, type Finding, incus, named, ofEachMember, onHost, READ_LOG, RESTART } from './check.js';
 
 /** As in the alerts `IncusApplyLag` and `IncusClockSkew`. */
 const LAG_ENTRIES = 1_000;
@@ -9,9 +9,13 @@ const SKEW_MS = 5_000;
 /** Beyond this a member could not join, and tokens and certificates expire at visibly different times. */
 const CRITICAL_SKEW_MS = 60_000;
 
+const NAMED_INSTANCES_MAX = 20;
+
 const START = 'systemctl start incusd';
 
 const namesOf = (members: readonly Member[]): string => members.map(({ name }) => quote(name)).join(', ');
+
+const isAway = ({ kind }: Answer): boolean => kind === 'silent' || kind === 'stalled';
 
 const isConfirmed = ({ members }: ClusterFacts): boolean =>
   members.some(({ answer }) => answer.kind === 'facts' && answer.facts.replica.isCurrent);
@@ -20,7 +24,7 @@ export const quorum: Check = (facts) => {
   const { faultTolerance, members, self } = facts;
   if (self === '') return [];
   if (facts.externalLog !== undefined) return [...externalQuorum(facts), ...etcdOfMembers(facts)];
-  const lost = members.filter(({ isVoter, isFull, answer }) => isVoter && (isFull || answer.kind === 'silent'));
+  const lost = members.filter(({ isVoter, isFull, answer }) => isVoter && (isFull || isAway(answer)));
   const without = lost.length === 0 ? '' : ` without ${namesOf(lost)}`;
   if (faultTolerance < 0) {
     const advice = 'Start the missing voters, or free their disks. If they are lost for good, run the second command on one survivor';
@@ -78,6 +82,7 @@ export const members: Check = (facts) =>
   );
 
 function availability({ name, answer }: Member): Finding[] {
+  if (answer.kind === 'stalled') return [stalledDisk(name, answer)];
   if (answer.kind === 'error') {
     const message = `The daemon runs, but could not be checked: ${answer.message}`;
     return [
@@ -96,6 +101,18 @@ function availability({ name, answer }: Member): Finding[] {
       commands: [RESTART],
     },
   ];
+}
+
+function stalledDisk(member: string, { instances }: Extract<Answer, { kind: 'stalled' }>): Finding {
+  const names = instances.slice(0, NAMED_INSTANCES_MAX).map(({ name, project }) => named(name, project));
+  const more = instances.length > names.length ? ` and ${instances.length - names.length} more` : '';
+  const affected = names.length === 0 ? '' : `. Affected instances: ${names.join(', ')}${more}`;
+  return {
+    severity: 'critical',
+    message: `The system disk does not answer${affected}`,
+    advice: `Check the disk ${onHost(member)}. The daemon resumes by itself when the disk answers`,
+    commands: ['dmesg --level=err,warn'],
+  };
 }
 
 function maintenance({ name, state }: Member): Finding[] {
@@ -122,7 +139,7 @@ export const versions: Check = ({ members, isFinalized }) => {
 export const replicas: Check = (facts) =>
   facts.members.flatMap(({ name, answer, unreplicated = 0, isFull }): Finding[] => {
     // Both have findings of their own, and without a quorum no replica is current.
-    if (answer.kind === 'silent' || isFull || facts.faultTolerance < 0) return [];
+    if (isAway(answer) || isFull || facts.faultTolerance < 0) return [];
     const replica = answer.kind === 'facts' ? answer.facts.replica : undefined;
     const unapplied = replica === undefined ? 0 : (replica.unapplied ?? Math.max(facts.commit, replica.commit) - replica.applied);
     const behind = Math.max(unreplicated, unapplied);

@@ -17,6 +17,8 @@ export type Answer =
       readonly instances: number;
       readonly silentMs?: number | undefined;
     }
+  /** Its system disk does not answer, so it was not asked. */
+  | { readonly kind: 'stalled'; readonly instances: readonly { readonly project: string; readonly name: string }[] }
   /** Its release has no health checks. */
   | { readonly kind: 'older' }
   | { readonly kind: 'error'; readonly message: string };

@@ -11,7 +11,7 @@ import { StoreOf } from '../../store.port.js';
 import type { Answer, Member } from './cluster-facts.js';
 import { OwnFacts } from './own-facts.js';
 import { MEMBER_MS } from './patience.js';
-import { isPaused } from '../../member/presence.js';
+import { hasStalledSystem, isPaused, presenceIn } from '../../member/presence.js';
 
 /** Asks all members for their facts at once. A member that does not answer is a fact too. */
 @Injectable()
@@ -45,6 +45,7 @@ export class MemberSurvey {
 
   private async ask(node: NodeRecord): Promise<Answer> {
     const isSelf = node.id === this.thisMember.id;
+    if (this.isStalled(node)) return this.stall(node);
     // A call would wait for a member that restarts.
     if (!this.peers.isReachable(node) || (!isSelf && isPaused(this.peers.presenceOf(node)))) return this.silence(node);
     if (!isSelf && !this.peers.gate.answers(node, 'health')) return { kind: 'older' };
@@ -53,8 +54,19 @@ export class MemberSurvey {
       const facts = await (isSelf ? this.own.read() : this.peers.call(node, 'health', undefined, { timeoutMs: MEMBER_MS }));
       return { kind: 'facts', facts, askedMs, answeredMs: clock.nowMs() };
     } catch (error) {
+      if (this.isStalled(node)) return this.stall(node);
       return this.peers.isReachable(node) ? { kind: 'error', message: messageOf(error) } : this.silence(node);
     }
+  }
+
+  private isStalled(node: NodeRecord): boolean {
+    const { members, self } = this.store.log.status();
+    const inLog = members.find(({ id }) => id === (node.identity?.member ?? self));
+    return inLog?.reachable === true && (inLog.isStalled === true || hasStalledSystem(presenceIn(inLog.note)));
+  }
+
+  private stall(node: NodeRecord): Answer {
+    return { kind: 'stalled', instances: this.store.readNow((view) => listInstancesOfMember(view, node.id)) };
   }
 
   private silence(node: NodeRecord): Answer {

@@ -15,6 +15,7 @@ import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { devicesOfType } from './device-selectors.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { hasStalledSystem } from '../../member/presence.js';
 
 /** The cluster group that a client placed an instance in. Automatic moves keep the instance in that group. */
 export const GROUP_KEY = 'volatile.cluster.group';
@@ -49,6 +50,7 @@ export class PlacementFacts {
       name: node.name,
       unavailable: this.unavailability(node, full),
       isRestarting: !this.peers.isServing(node),
+      stalled: this.peers.presenceOf(node)?.stalled,
       scheduler: node.config['scheduler.instance'] ?? 'all',
       groups: node.groups,
       architectures: supportedArchitectures(architectureOf(node.arch)).map(architectureId),
@@ -61,7 +63,8 @@ export class PlacementFacts {
   /** A project, pools and networks that do not exist limit nothing: a plan may create them, and the creation reports them better. */
   wish(view: View, project: string, needs: Needs): Wish {
     const known = new Set([...poolsByMember(view).values()].flatMap((names) => [...names]));
-    const pools = devicesOfType(needs.devices, 'disk').map(([, device]) => device['pool'] ?? '');
+    const disks = devicesOfType(needs.devices, 'disk').map(([, device]) => device);
+    const pools = disks.map((device) => device['pool'] ?? '');
     const found = findProject(view, project);
     const networkProject = found === undefined ? project : effectiveProject(view, project, 'networks');
     const existing = new Set(listNetworks(view, this.thisMember.name, networkProject).map((network) => network.name));
@@ -72,6 +75,7 @@ export class PlacementFacts {
       labelled: needs.labelled,
       architectures: needs.architectures,
       pools: pools.filter((name) => known.has(name)),
+      paths: disks.map((device) => device['source'] ?? '').filter((source) => source.startsWith('/')),
       networks: networks.filter((name) => existing.has(name)).map((name) => networkKey(networkProject, name)),
     };
   }
@@ -80,7 +84,8 @@ export class PlacementFacts {
     if (isWitness(node)) return 'is a witness';
     if (node.state === 'pending') return 'is still joining';
     if (node.state !== 'created') return `is ${node.state}`;
-    if (!this.peers.isReachable(node)) return 'cannot be reached';
+    if (!this.peers.isUp(node)) return 'cannot be reached';
+    if (this.peers.isStalled(node) || hasStalledSystem(this.peers.presenceOf(node))) return 'gets no answer from its system disk';
     if (this.peers.presenceOf(node)?.phase === 'stopping') return 'is shutting down';
     return full.has(node.id) || this.peers.isFull(node) ? 'has a full disk' : undefined;
   }

@@ -6,7 +6,7 @@ import { readServerConfig } from '@incus/db/repositories/server/server-config.re
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import type { View } from '@incus/db/store/store.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
-import { explain, place, type Placement, suitable, type Wish } from '@incus/scheduler/placement.js';
+import { explain, isDegraded, place, type Placement, suitable, type Wish } from '@incus/scheduler/placement.js';
 import { placeAll, steered } from '@incus/scheduler/planner.js';
 import type { Caller } from '../../access/caller.js';
 import { checkTarget } from '../../member/member-targets.js';
@@ -80,7 +80,11 @@ export class PlacementPlanner {
     });
     const members = wish.member === undefined ? suitable(candidates, wish, layout) : [wish.member];
     const chosen = await this.scriptlet.choose(requestOf(instance), members);
-    const member = chosen ?? wish.member ?? (wish.labelled === undefined ? undefined : await this.claims.claim(instance, members));
+    const healthy = members.filter((name) => !candidates.some((one) => one.name === name && isDegraded(one)));
+    const member =
+      chosen ??
+      wish.member ??
+      (wish.labelled === undefined ? undefined : await this.claims.claim(instance, healthy.length > 0 ? healthy : members));
     return place(candidates, { ...wish, member }, layout);
   }
 

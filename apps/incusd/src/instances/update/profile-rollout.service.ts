@@ -99,7 +99,7 @@ export class ProfileRollout {
     const body = { profile: former, ids: users.map((user) => user.id) };
     return (
       this.peers
-        .call(node, 'followProfile', body, { timeoutMs: FOLLOW_MS })
+        .unlessStalled(node, this.peers.call(node, 'followProfile', body, { timeoutMs: FOLLOW_MS }))
         // A member that has just died refuses connections for a second or two before its heartbeat is missed.
         .catch((error: unknown) => (isUndelivered(error) ? skip() : [` - Member: ${node.name}: ${messageOf(error)}\n`]))
     );

@@ -40,7 +40,9 @@ export class SharedPool implements PoolSharing {
   }
 
   private async cannotLetGo(node: NodeRecord): Promise<boolean> {
-    if (this.store.readNow((view) => findFence(view, node.id)) !== undefined || !this.peers.isReachable(node)) return true;
+    if (this.store.readNow((view) => findFence(view, node.id)) !== undefined || !this.peers.isUp(node)) return true;
+    // Its guests still use their volumes, so a short stall must not cut it off from the pool.
+    if (this.peers.isStalled(node)) return this.peers.silentMs(node.identity?.member ?? '') > 0;
     // A member that does not reply is asked again, until it counts as offline.
     return !(await this.peers.call(node, 'poolAnswers', { pool: this.pool }, { timeoutMs: MAJORITY_MS }).catch(() => true));
   }

@@ -1,0 +1,45 @@
+import type { Store } from '@incus/db/store/store.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import { clock } from '../clock.js';
+import { type MemberPhase, noteOf, type StalledDisk } from './presence.js';
+
+/** The note travels in every ping. */
+const DISKS_MAX = 32;
+/** No lane reports that a stalled share was unmounted. */
+const RECHECK_MS = 5_000;
+
+/** Announces this member's phase, and its stalled disks whenever they change. */
+export class OwnPresence {
+  private phase: MemberPhase = 'starting';
+  private note = '';
+  private unwatch: (() => void) | undefined;
+  private timer: NodeJS.Timeout | undefined;
+
+  constructor(private readonly store: Pick<Store, 'announce'>) {}
+
+  start(): void {
+    this.unwatch = lanes.watch(() => this.announce());
+  }
+
+  stop(): void {
+    this.unwatch?.();
+    clearTimeout(this.timer);
+  }
+
+  announce(phase = this.phase): void {
+    this.phase = phase;
+    const stalled = stalledDisks();
+    const note = noteOf(phase, stalled);
+    if (note !== this.note) this.store.announce(note);
+    this.note = note;
+    clearTimeout(this.timer);
+    if (stalled.length > 0) this.timer = clock.after(RECHECK_MS, () => this.announce());
+  }
+}
+
+function stalledDisks(): StalledDisk[] {
+  const stalled = lanes.silent.filter(({ state }) => state === 'stalled');
+  return ['system', 'pool', 'mount']
+    .flatMap((kind) => stalled.filter((lane) => lane.kind === kind).map(({ name }) => ({ kind, name })))
+    .slice(0, DISKS_MAX);
+}
