@@ -26,7 +26,7 @@ static time_t acted_at;
 
 static void tell(const char *run_dir, const char *state, const char *cause)
 {
-	char path[4096], staged[4096];
+	char path[4096], staged[4096], line[256], told[sizeof(line)];
 	int fd;
 
 	snprintf(path, sizeof(path), "%s/watchdog-state", run_dir);
@@ -35,8 +35,12 @@ static void tell(const char *run_dir, const char *state, const char *cause)
 		unlink(path);
 		return;
 	}
+	/* A failure repeats every RETRY_S, and a write to a stalled disk would stop the fence. */
+	snprintf(line, sizeof(line), "%s%s\n", state, cause);
+	if (read_file(path, told, sizeof(told)) >= 0 && strcmp(told, line) == 0)
+		return;
 	fd = open(staged, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-	if (fd < 0 || dprintf(fd, "%s%s\n", state, cause) < 0 || rename(staged, path) < 0)
+	if (fd < 0 || write_all(fd, line, strlen(line)) < 0 || rename(staged, path) < 0)
 		complain("fence: %s: %s", path, strerror(errno));
 	if (fd >= 0)
 		close(fd);

@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, constants, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { execFileSync } from 'node:child_process';
 import { until } from '../../../../../test/fixtures/until.js';
 import { StandIns } from '../fake/stand-ins.js';
 import { MemberLease, requireLease } from './member-lease.js';
@@ -79,4 +80,23 @@ test('repeated calls start only one fence process', async () => {
   const guard = readFileSync(join(runDir, 'fence'), 'utf8');
   await lease.guard();
   expect(readFileSync(join(runDir, 'fence'), 'utf8')).toBe(guard);
+});
+
+test('an instance is killed although the fence cannot write', async () => {
+  // Its log is a full pipe, which holds a write as a stalled disk does.
+  execFileSync('mkfifo', [join(runDir, 'fence.log')]);
+  const log = openSync(join(runDir, 'fence.log'), constants.O_RDWR | constants.O_NONBLOCK);
+  try {
+    writeFileSync(join(runDir, 'watchdog-state'), 'armed\n');
+    lease.extend(inMs(60_000), 'e1');
+    await lease.guard();
+    await until(() => !existsSync(join(runDir, 'watchdog-state')), WAIT_MS, 'the first round of the fence, which removes an old state');
+    writeSync(log, Buffer.alloc(2 ** 21));
+    await instances.start('c1', 'e1');
+    lease.extend(inMs(0), 'e1');
+    await until(() => ended.length === 1, WAIT_MS, 'the instance to end');
+    expect(ended).toEqual(['c1: fenced']);
+  } finally {
+    closeSync(log);
+  }
 });
