@@ -1,7 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { arrayFaults, type DiskFault } from '@incus/drivers/host/disks/disk-faults.js';
-import { SmartDisks } from '@incus/drivers/host/disks/smart.js';
+import { arrayFaults } from '@incus/drivers/host/disks/disk-faults.js';
+import { smartProbes } from '@incus/drivers/host/disks/smart.js';
+import { DiskProbes } from '@incus/drivers/host/disks/disk-probes.js';
+import { zfsProbes } from '@incus/drivers/host/disks/zfs-errors.js';
 import { Settings } from '../../config/settings.js';
 import { within } from '../../deadline.js';
 import { HostWatch } from '../../host-state/host-watch.js';
@@ -15,12 +17,17 @@ const SMART_MS = 10 * 60_000;
 /** Gathers the state of this host's disks and of its repairs. It works only when asked. */
 @Injectable()
 export class HostFactsReader {
-  private readonly disks = new SmartDisks();
-  private smart: { readonly faults: readonly DiskFault[]; readonly failure?: string } = { faults: [] };
+  private readonly smart = new DiskProbes('smart');
+  private readonly zfs = new DiskProbes('zfs');
+  private smartFailure: string | undefined;
   private smartAtMs = Number.NEGATIVE_INFINITY;
   private readonly smartReads = new Loop(
-    async () => (this.smart = { faults: await this.disks.read() }),
-    (error) => (this.smart = { ...this.smart, failure: messageOf(error) }),
+    async () => {
+      const probes = await smartProbes();
+      this.smartFailure = undefined;
+      await this.smart.run(probes);
+    },
+    (error) => (this.smartFailure = messageOf(error)),
   );
 
   constructor(
@@ -33,8 +40,12 @@ export class HostFactsReader {
     if (this.settings.fake) return { unrepaired: [], disks: [] };
     if (performance.now() - this.smartAtMs > SMART_MS) {
       this.smartAtMs = performance.now();
-      await within(PROBE_MS, this.smartReads.now());
+      await within(PROBE_MS, Promise.all([this.smartReads.now(), zfsProbes().then((probes) => this.zfs.run(probes))]));
     }
-    return { unrepaired: this.watch.unrepaired, disks: [...(await arrayFaults()), ...this.smart.faults], smartFailure: this.smart.failure };
+    return {
+      unrepaired: this.watch.unrepaired,
+      disks: [...(await arrayFaults()), ...this.zfs.faults, ...this.smart.faults],
+      smartFailure: this.smartFailure,
+    };
   }
 }

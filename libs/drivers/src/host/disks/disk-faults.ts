@@ -17,16 +17,25 @@ export async function arrayFaults(tree = new SysTree()): Promise<DiskFault[]> {
   return (await Promise.all([zfsFaults(tree), btrfsFaults(tree), mdFaults(tree)])).flat();
 }
 
-async function zfsFaults(tree: SysTree): Promise<DiskFault[]> {
-  const faults: DiskFault[] = [];
+export async function zfsStates(tree: SysTree): Promise<{ readonly name: string; readonly state: string }[]> {
+  const pools = [];
   for (const name of await tree.list('/proc/spl/kstat/zfs')) {
-    // The other entries are files with statistics. TRANSITIONING is an import or export.
+    // The other entries are files with statistics.
     const state = await tree.text(`/proc/spl/kstat/zfs/${name}/state`);
-    if (state !== undefined && state !== 'ONLINE' && state !== 'TRANSITIONING')
-      faults.push({ source: 'zfs', name, problem: `is ${state}`, isCritical: state !== 'DEGRADED' });
+    if (state !== undefined) pools.push({ name, state });
   }
-  return faults;
+  return pools;
 }
+
+/** TRANSITIONING is an import or export. */
+async function zfsFaults(tree: SysTree): Promise<DiskFault[]> {
+  return (await zfsStates(tree))
+    .filter(({ state }) => state !== 'ONLINE' && state !== 'TRANSITIONING')
+    .map(({ name, state }) => ({ source: 'zfs', name, problem: `is ${state}`, isCritical: state !== 'DEGRADED' }));
+}
+
+/** The container of an IMSM or DDF array is always inactive. Its arrays have a version such as `external:/md127/0`. */
+const MD_CONTAINER = /^external:[^/-]/;
 
 async function btrfsFaults(tree: SysTree): Promise<DiskFault[]> {
   const faults: DiskFault[] = [];
@@ -51,6 +60,8 @@ async function mdFaults(tree: SysTree): Promise<DiskFault[]> {
     // During a reshape, `raid_disks` is `NEW (OLD)`.
     const problem = `lacks ${lost} of its ${Number.parseInt(disks ?? '', 10)} disks${action === 'recover' ? ', and is being rebuilt' : ''}`;
     if (state === 'broken') faults.push({ ...about, problem: 'has failed', isCritical: true });
+    else if (state === 'inactive' && !MD_CONTAINER.test((await read('metadata_version')) ?? ''))
+      faults.push({ ...about, problem: 'is inactive: it was not started, and may lack disks', isCritical: true });
     else if (Number(lost ?? 0) > 0) faults.push({ ...about, problem, isCritical: false });
   }
   return faults;

@@ -1,13 +1,22 @@
 import type { DiskSmart, SmartAttribute, SmartStatus } from '@incus/api/host/host.js';
 import { messageOf } from '@incus/base/fault.js';
 import { installAdvice } from '../programs/packages.js';
-import { isWorrying, READ_DISK, signsOf, type SmartReport, smartctl } from './smart.js';
+import {
+  ASLEEP,
+  BEHIND_RAID,
+  isFailing,
+  isWorrying,
+  messagesOf,
+  READ_DISK,
+  readFailureOf,
+  signsOf,
+  smartctl,
+  type SmartReport,
+  UNSUPPORTED,
+} from './smart.js';
 
 /** ATA attributes whose normalized value counts the remaining life of an SSD down from 100. */
 const LIFE_LEFT = ['Wear_Leveling_Count', 'Media_Wearout_Indicator', 'SSD_Life_Left', 'Percent_Lifetime_Remain'];
-const ASLEEP = /^Device is in .* mode/;
-const UNSUPPORTED = /Unable to detect device type|Unknown USB bridge/;
-const BEHIND_RAID = /'-d (megaraid|cciss|3ware|aacraid)/;
 
 /** Asks one disk, without waking it. A failure is part of the result, so that it does not hide the other disks. */
 export async function readSmart(name: string, ask = smartctl): Promise<DiskSmart> {
@@ -25,9 +34,12 @@ type Verdict = readonly [SmartStatus, message: string];
 
 function verdictOf(report: SmartReport): Verdict {
   const signs = signsOf(report).join(', ');
-  if (report.smart_status?.passed === false) return ['failed', signs];
-  if (report.smart_status !== undefined) return [signs === '' ? 'passed' : 'warning', signs];
-  const said = (report.smartctl?.messages ?? []).map(({ string }) => string).join('. ');
+  if (isFailing(report)) return ['failed', signs];
+  if (signs !== '') return ['warning', signs];
+  if (report.smart_status !== undefined) return ['passed', ''];
+  const failure = readFailureOf(report);
+  if (failure !== undefined) return ['unknown', failure];
+  const said = messagesOf(report);
   if (ASLEEP.test(said)) return ['asleep', 'The disk is in standby, and was not woken'];
   if (BEHIND_RAID.test(said))
     return ['unsupported', 'It is a volume of a RAID controller. The health check reads the disks that "smartctl --scan" finds behind it'];
@@ -54,7 +66,7 @@ function detailsOf(name: string, report: SmartReport, [status, message]: Verdict
   );
   const defects = report.scsi_grown_defect_list;
   const ofScsi =
-    defects === undefined ? [] : [{ name: 'grown_defect_list', raw: String(defects), value: null, threshold: null, failing: false }];
+    defects === undefined ? [] : [{ name: 'grown_defect_list', raw: String(defects), value: null, threshold: null, failing: defects > 0 }];
   return {
     ...{ name, status, message },
     // Virtual SCSI disks report 0.

@@ -1,7 +1,4 @@
-import { atOnce } from '@incus/base/at-once.js';
-import { findProgram } from '../programs/find-program.js';
-import { run } from '../programs/process.js';
-import type { DiskFault } from './disk-faults.js';
+import { askDisk, type DiskProbe, type Problem } from './disk-probes.js';
 
 /** The fields of `smartctl --json` that are used. A disk without SMART, or one that sleeps, has no `smart_status`. */
 export interface SmartReport {
@@ -9,13 +6,14 @@ export interface SmartReport {
   readonly model_name?: string;
   readonly serial_number?: string;
   readonly smart_status?: { readonly passed: boolean };
-  readonly smartctl?: { readonly messages?: readonly { readonly string: string }[] };
+  readonly smartctl?: { readonly exit_status?: number; readonly messages?: readonly { readonly string: string }[] };
   readonly smart_support?: { readonly available: boolean; readonly enabled?: boolean };
   readonly temperature?: { readonly current?: number };
   readonly power_on_time?: { readonly hours: number };
   readonly ata_smart_attributes?: { readonly table: readonly AtaAttribute[] };
   readonly nvme_smart_health_information_log?: { readonly media_errors?: number; readonly percentage_used?: number };
   readonly scsi_grown_defect_list?: number;
+  readonly scsi_error_counter_log?: Readonly<Record<string, { readonly total_uncorrected_errors?: number }>>;
   readonly scsi_percentage_used_endurance_indicator?: number;
 }
 
@@ -30,55 +28,84 @@ interface AtaAttribute {
 /** Runs smartctl. Undefined if it is not installed. */
 export type Smartctl = (args: readonly string[]) => Promise<SmartReport | undefined>;
 
-export const READ_DISK = ['--info', '--health', '--attributes', '--nocheck=standby'] as const;
-const DISKS_AT_ONCE = 8;
-/** Sectors that the disk cannot read now. Reallocated ones have lost nothing. */
-const UNREADABLE = ['Current_Pending_Sector', 'Offline_Uncorrectable'];
+export const READ_DISK = ['--info', '--health', '--attributes', '--log=error', '--nocheck=standby'] as const;
+/** Sectors that the disk has replaced, or cannot read. */
+const BAD_SECTORS = ['Reallocated_Sector_Ct', 'Current_Pending_Sector', 'Offline_Uncorrectable'];
 
-/** Its exit status is a set of bits about the disk, so only the output counts. */
-export const smartctl: Smartctl = async (args) =>
-  (await findProgram('smartctl')) === undefined
-    ? undefined
-    : (JSON.parse((await run(['smartctl', '--json', ...args], { timeoutMs: 30_000 })).stdout) as SmartReport);
+/** Bits of the exit status. The first one is also set for a disk that sleeps, and for the volume of a RAID controller. */
+const NOT_OPENED = 1 << 1;
+const COMMAND_FAILED = 1 << 2;
+const DISK_FAILING = 1 << 3;
 
-/** Asks the host's disks for their health, without waking those that sleep. */
-export class SmartDisks {
-  private known = new Map<string, DiskFault | undefined>();
+export const ASLEEP = /Device is in .* mode/;
+export const BEHIND_RAID = /'-d (megaraid|cciss|3ware|aacraid)/;
+export const UNSUPPORTED = /Unable to detect device type|Unknown USB bridge|No medium/i;
 
-  constructor(private readonly ask = smartctl) {}
+export const smartctl: Smartctl = async (args) => {
+  const result = await askDisk(['smartctl', '--json', ...args]);
+  if (result === undefined) return undefined;
+  if (!result.stdout.trimStart().startsWith('{'))
+    throw new Error(`smartctl ended with status ${result.exitCode}: ${(result.stderr || result.stdout).trim().slice(-200)}`);
+  const report = JSON.parse(result.stdout) as SmartReport;
+  return { ...report, smartctl: { exit_status: result.exitCode, ...report.smartctl } };
+};
 
-  /** A disk that sleeps keeps its last result. @throws Error if smartctl hangs or prints no JSON */
-  async read(): Promise<DiskFault[]> {
-    const results = new Map<string, DiskFault | undefined>();
-    await atOnce((await this.ask(['--scan']))?.devices ?? [], DISKS_AT_ONCE, async ({ name: path, type }) => {
-      // The scan calls SATA disks `scsi`. Only the type of a disk behind a RAID controller, such as `megaraid,3`, must be passed on.
-      const [name, typed] = type.includes(',') ? [`${path} [${type}]`, ['--device', type]] : [path, []];
-      const report = await this.ask([...READ_DISK, ...typed, path]);
-      results.set(name, report?.smart_status === undefined ? this.known.get(name) : faultOf(name, report));
-    });
-    this.known = results;
-    return [...results.values()].flatMap((fault) => fault ?? []).sort((a, b) => a.name.localeCompare(b.name));
-  }
+/** One for each disk of the host. They wake none that sleeps. @throws If the scan fails */
+export async function smartProbes(ask = smartctl): Promise<DiskProbe[]> {
+  return ((await ask(['--scan']))?.devices ?? []).map(({ name: path, type }) => {
+    // The scan calls SATA disks `scsi`. Only the type of a disk behind a RAID controller, such as `megaraid,3`, must be passed on.
+    const isTyped = type.includes(',');
+    return {
+      name: isTyped ? `${path} [${type}]` : path,
+      read: async () => problemsOf((await ask([...READ_DISK, ...(isTyped ? ['--device', type] : []), path])) ?? {}),
+    };
+  });
 }
 
-export const isWorrying = ({ name, when_failed, raw }: AtaAttribute): boolean =>
-  when_failed === 'now' || (UNREADABLE.includes(name) && (raw?.value ?? 0) > 0);
+const hasBit = (report: SmartReport, bit: number): boolean => ((report.smartctl?.exit_status ?? 0) & bit) !== 0;
+
+export const isFailing = (report: SmartReport): boolean => report.smart_status?.passed === false || hasBit(report, DISK_FAILING);
+
+export const messagesOf = (report: SmartReport): string => (report.smartctl?.messages ?? []).map(({ string }) => string).join('. ');
+
+/** Why a disk that should have told its health has not. */
+export function readFailureOf(report: SmartReport): string | undefined {
+  const said = messagesOf(report);
+  const isExcused = report.smart_support?.available === false || [ASLEEP, BEHIND_RAID, UNSUPPORTED].some((excuse) => excuse.test(said));
+  if (report.smart_status !== undefined || isExcused) return undefined;
+  if (hasBit(report, NOT_OPENED)) return said || 'smartctl could not open or identify it';
+  return hasBit(report, COMMAND_FAILED) && report.smart_support?.enabled === true ? said || 'a SMART command failed' : undefined;
+}
+
+/** Some disks pack further numbers into the value. The text begins with the count. */
+const countOf = ({ raw }: AtaAttribute): number => Number(/^\d+\b/.exec(raw?.string ?? '')?.[0] ?? raw?.value ?? 0);
+
+export const isWorrying = (attribute: AtaAttribute): boolean =>
+  attribute.when_failed === 'now' || (BAD_SECTORS.includes(attribute.name) && countOf(attribute) > 0);
 
 /** The errors that a disk reports. */
 export function signsOf(report: SmartReport): string[] {
-  const mediaErrors = report.nvme_smart_health_information_log?.media_errors ?? 0;
+  const counted = (what: string, count = 0): string[] => (count > 0 ? [`${what} ${count}`] : []);
   return [
-    ...(report.ata_smart_attributes?.table ?? []).filter(isWorrying).map((one) => `${one.name} ${one.raw?.value ?? ''}`),
-    ...(mediaErrors > 0 ? [`media errors ${mediaErrors}`] : []),
+    ...(report.ata_smart_attributes?.table ?? []).filter(isWorrying).map((one) => `${one.name} ${countOf(one)}`),
+    ...counted('media errors', report.nvme_smart_health_information_log?.media_errors),
+    ...counted('grown defects', report.scsi_grown_defect_list),
+    ...Object.entries(report.scsi_error_counter_log ?? {}).flatMap(([kind, log]) =>
+      counted(`uncorrected ${kind} errors`, log.total_uncorrected_errors),
+    ),
   ];
 }
 
-function faultOf(name: string, report: SmartReport): DiskFault | undefined {
+function problemsOf(report: SmartReport): Problem[] | undefined {
   const signs = signsOf(report);
-  const isCritical = report.smart_status?.passed === false;
-  if (!isCritical && signs.length === 0) return undefined;
+  const isCritical = isFailing(report);
+  if (!isCritical && signs.length === 0) {
+    const failure = readFailureOf(report);
+    if (failure !== undefined) throw new Error(failure);
+    return report.smart_status === undefined ? undefined : [];
+  }
   const label = [report.model_name, report.serial_number].filter(Boolean).join(', ');
   const verdict = isCritical ? 'fails its SMART health check' : 'reports errors';
   const problem = `${label === '' ? '' : `(${label}) `}${verdict}${signs.length === 0 ? '' : `: ${signs.join(', ')}`}`;
-  return { source: 'smart', name, problem, isCritical };
+  return [{ problem, isCritical }];
 }
