@@ -50,6 +50,13 @@ test('a wait that is interrupted gets the outcome from the history', async () =>
   expect(asked.at(-1)).toBe('/1.0/x-operations/a');
 });
 
+test('a wait that arrives after the operation has expired gets the outcome from the history', async () => {
+  const ended = { ...RUNNING, status: 'Success', status_code: 200 };
+  const expired = [404, errorEnvelope(404, 'Operation not found')] as const;
+  replies.push(expired, expired, [200, syncEnvelope(ended)]);
+  expect(await client.wait(RUNNING)).toEqual(ended);
+});
+
 test('a failed operation is an error although its reply has the status 200', async () => {
   replies.push([200, errorEnvelope(409, 'It exists')]);
   await expect(client.wait(RUNNING)).rejects.toMatchObject({ status: 409, message: 'It exists' });

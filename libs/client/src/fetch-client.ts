@@ -3,6 +3,7 @@ import { type Envelope, isFinalStatus } from '@incus/api/values/envelope.js';
 import { ApiError, ConnectError, hasStatus, OperationError } from './api-error.js';
 import { appendQuery, type CallOptions, path, type Reply, type Versioned } from './calls.js';
 import { warningsOf } from './reply-warnings.js';
+import { expiredOperation, hasExpired } from './expired-operation.js';
 
 export interface FetchClientOptions {
   /** Empty: the origin of the page. */
@@ -95,24 +96,33 @@ export class FetchClient {
     try {
       return (await this.get<Operation>(`${url}/wait`, { query: { timeout: WAIT_SECONDS }, signal })).value;
     } catch (error) {
-      if (!isInterruption(error) && !(error instanceof ApiError && error.message === NOT_YET)) throw error;
+      if (!isInterruption(error) && !hasExpired(error) && !(error instanceof ApiError && error.message === NOT_YET)) throw error;
     }
     for (let attempt = 0; attempt < INTERRUPTED_ATTEMPTS; attempt++) {
       if (attempt > 0) await new Promise((resolve) => setTimeout(resolve, WAIT_SECONDS * 1000));
       try {
-        return (await this.get<Operation>(url, { signal })).value;
+        return await this.lookUp(id, signal);
       } catch (error) {
-        if (hasStatus(error, 404)) return (await this.get<Operation>(path`/1.0/x-operations/${id}`, { signal })).value;
         if (!isInterruption(error)) throw error;
         failure = error;
       }
     }
     throw failure;
   }
+
+  /** The state of an operation, also of one that has ended long ago. */
+  async lookUp(id: string, signal?: AbortSignal): Promise<Operation> {
+    try {
+      return (await this.get<Operation>(path`/1.0/operations/${id}`, { signal })).value;
+    } catch (error) {
+      if (!hasStatus(error, 404)) throw error;
+      return expiredOperation(this, id, signal);
+    }
+  }
 }
 
 const isInterruption = (error: unknown): boolean =>
-  error instanceof ConnectError || [502, 503, 504].some((status) => hasStatus(error, status));
+  error instanceof ConnectError || [429, 502, 503, 504].some((status) => hasStatus(error, status));
 
 /** @throws ApiError for a refusal, and for a body that is not from an Incus server, such as the error page of a proxy */
 export function envelopeOf<T>(status: number, text: string): Envelope<T> {

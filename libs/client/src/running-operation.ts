@@ -5,6 +5,7 @@ import type { EventStream } from './event-stream.js';
 import type { CallOptions, Query, Versioned } from './calls.js';
 import { path } from './calls.js';
 import type { WebSocketConnection } from './websocket.js';
+import { expiredOperation, hasExpired } from './expired-operation.js';
 
 /** What an operation needs of the client that started it. */
 export interface OperationClient {
@@ -65,11 +66,17 @@ export class RunningOperation {
       if (error instanceof ConnectError && !error.message.includes('may have succeeded'))
         throw new ConnectError(`${error.message}. The operation had begun, and may have succeeded`, { cause: error });
       if (!(error instanceof ApiError)) throw error;
+      if (hasExpired(error)) {
+        // An event may have told the end meanwhile, with all of its metadata.
+        if (!isFinalStatus(this.latest.status_code)) this.latest = await expiredOperation(this.client, this.id, signal);
+        return;
+      }
       // A failure is answered by its text alone. What else there is to know about it (the exit code of a command) can
-      // be had for a few seconds more.
+      // be had for a few seconds more, and newer servers send it with the failure.
       const state = await this.client.get<Operation>(path`/1.0/operations/${this.id}`, { signal }).catch(() => undefined);
-      if (state === undefined || !isFinalStatus(state.value.status_code)) throw error;
-      this.latest = state.value;
+      const ended = state?.value ?? (error.envelope?.metadata as Operation | null | undefined);
+      if (!ended || !isFinalStatus(ended.status_code)) throw error;
+      this.latest = ended;
     }
   }
 

@@ -1,10 +1,11 @@
 import { createReadStream, fstatSync, openSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import type { Operation } from '@incus/api/server/operation.js';
-import { ApiError } from '@incus/client/api-error.js';
+import { ApiError, OperationError } from '@incus/client/api-error.js';
 import { NotJsonError } from '@incus/client/incus-client.js';
-import type { Envelope } from '@incus/api/values/envelope.js';
+import { type Envelope, syncEnvelope } from '@incus/api/values/envelope.js';
 import type { CallOptions, IncusClient } from '@incus/client/incus-client.js';
+import { expiredOperation, hasExpired } from '@incus/client/expired-operation.js';
 import { boolFlag, listFlag, textFlag } from '../cli/flags.js';
 import { command } from '../cli/command.js';
 import { quoted } from '../output/go-text.js';
@@ -75,8 +76,15 @@ async function send(
 }
 
 async function wait(client: IncusClient, operation: string): Promise<Envelope> {
-  const [path, search = ''] = operation.split('?');
-  return (await client.raw('GET', `${path}/wait?${search}`)).envelope;
+  const [path = '', search = ''] = operation.split('?');
+  try {
+    return (await client.raw('GET', `${path}/wait?${search}`)).envelope;
+  } catch (error) {
+    if (!hasExpired(error)) throw error;
+    const ended = await expiredOperation(client, path.slice(path.lastIndexOf('/') + 1));
+    if (ended.err !== '') throw new OperationError(ended.err, ended);
+    return syncEnvelope(ended);
+  }
 }
 
 function parseHeader(text: string): [name: string, value: string] {

@@ -245,12 +245,22 @@ export class Peers {
           // Its failure and the end of our patience are told alike: the operation itself says which it was.
           if (!(error instanceof Fault) || error.kind === 'unavailable') throw error;
         });
-        now = await this.ask<OperationRecord>(node, { method: 'GET', path }, caller);
+        now = await this.operationOn(node, operation.id, caller);
       } catch (cause) {
         throw faultFrom('The operation may have succeeded', cause);
       }
     }
     if (now.err !== '') throw new Fault('internal', now.err);
+  }
+
+  /** The state of an operation of another member, also of one that has ended long ago. @throws Fault `not-found` */
+  async operationOn(node: NodeRecord, id: string, caller?: Caller): Promise<OperationRecord> {
+    try {
+      return await this.ask<OperationRecord>(node, { method: 'GET', path: `/1.0/operations/${id}` }, caller);
+    } catch (error) {
+      if (!(error instanceof Fault) || error.kind !== 'not-found' || !this.gate.hasOn(node, 'operationHistory')) throw error;
+      return this.ask<OperationRecord>(node, { method: 'GET', path: `/1.0/x-operations/${id}` }, caller);
+    }
   }
 
   /** A websocket to another member, on behalf of a caller. @throws Fault */

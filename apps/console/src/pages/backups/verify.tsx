@@ -1,7 +1,6 @@
 import { type ReactNode, useState } from 'react';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { BackupCheck, BackupRepositoryVerifyPost } from '@incus/api/storage/backup-repository.js';
-import { path } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
 import { type Progress, progressOf } from '../../api/requests.js';
 import { useSession } from '../../api/session.js';
@@ -37,10 +36,7 @@ export function VerifyRepository({ name, repairs = false }: { readonly name: str
       openDialog(<Checks name={name} checks={checksOf(done)} />);
     } catch (error) {
       // The wait for a failed operation answers with the error alone.
-      const checks = await client.get<Operation>(path`/1.0/operations/${started.id}`).then(
-        ({ value }) => checksOf(value),
-        () => [],
-      );
+      const checks = await client.lookUp(started.id).then(checksOf, () => []);
       if (checks.length === 0) throw error;
       openDialog(<Checks name={name} checks={checks} error={error} />);
     }

@@ -29,7 +29,7 @@ export class PeerEvents {
   ) {
     this.operations = new PeerOperations(
       (event) => hub.relay(event),
-      (node, id) => peers.ask(node, { method: 'GET', path: `/1.0/operations/${id}` }),
+      (node, id) => peers.operationOn(node, id),
     );
   }
 
