@@ -63,7 +63,7 @@ async function runLego(order: Order, path: string, signal: AbortSignal): Promise
     return await run(['lego', ...args], {
       env: { ...(process.env as Record<string, string>), ...env },
       cwd: path,
-      confinement: confinementOf(order, path),
+      confinement: await confinementOf(order, path),
       timeoutMs: ORDER_MS,
       signal,
     });
@@ -81,13 +81,13 @@ const HOST_FILES = new Map<string, Confinement['host']>([
 const FILE_VARIABLE = /^SSL_CERT_|_(FILE|KEY_PATH|CERTIFICATES|CREDENTIALS)$/;
 
 /** Undefined for the provider `exec`: its hook is a program of the administrator, which may need anything. */
-export function confinementOf({ challenge, environment }: Order, path: string): Confinement | undefined {
+export async function confinementOf({ challenge, environment }: Order, path: string): Promise<Confinement | undefined> {
   if (challenge.type === 'dns' && challenge.provider === 'exec') return undefined;
   const host = challenge.type === 'dns' ? HOST_FILES.get(challenge.provider) : undefined;
   // The account may belong to the user of a different provider.
   if (host !== undefined) return { user: 'root', capabilities: ['dac_override'], network: true, host, writes: [path] };
   const inherited = Object.entries(process.env).flatMap(([name, value]) => (FILE_VARIABLE.test(name) ? [value] : []));
-  const reads = pathsIn([...inherited, ...Object.values(environment)]);
+  const reads = await pathsIn([...inherited, ...Object.values(environment)]);
   return { user: 'lego', network: true, reads, owns: [path, ...(challenge.type === 'http' ? [challenge.webRoot] : [])] };
 }
 

@@ -10,11 +10,11 @@ const CREDENTIALS: Readonly<Record<string, readonly string[]>> = { s3: ['.aws', 
  *
  * @param run What the command needs besides the repository.
  */
-export function resticConfinement(
+export async function resticConfinement(
   { url, variables }: { readonly url: string; readonly variables: Readonly<Record<string, string>> },
   home: string,
   { capabilities = [], writes = [], unixSockets = false }: Pick<Confinement, 'capabilities' | 'writes' | 'unixSockets'>,
-): Confinement {
+): Promise<Confinement> {
   const local = { user: 'root', capabilities, writes, unixSockets } as const;
   // A directory may belong to a different user.
   if (url.startsWith('/')) return { ...local, capabilities: [...capabilities, 'dac_override'], writes: [...writes, url] };
@@ -24,10 +24,13 @@ export function resticConfinement(
     return {
       ...{ ...local, network: true, unixSockets: true, host: backEnd === 'sftp' ? 'read' : 'write' },
       capabilities: [...capabilities, backEnd === 'sftp' ? 'dac_read_search' : 'dac_override'],
-      writes: [...writes, ...(backEnd === 'sftp' ? [join(home, '.ssh/known_hosts')] : pathsIn([variables['RCLONE_CONFIG']]).map(dirname))],
+      writes: [
+        ...writes,
+        ...(backEnd === 'sftp' ? [join(home, '.ssh/known_hosts')] : (await pathsIn([variables['RCLONE_CONFIG']])).map(dirname)),
+      ],
     };
   const socket = /^rest:http\+unix:\/\/([^:]+)/.exec(url)?.[1];
-  const named = pathsIn([...Object.values(variables), socket]);
+  const named = await pathsIn([...Object.values(variables), socket]);
   const reads = [...named, ...(CREDENTIALS[backEnd] ?? []).map((name) => join(home, name))];
   return {
     ...local,

@@ -166,7 +166,7 @@ export class Restic {
       ...{ RESTIC_CACHE_DIR: host.cache, RESTIC_PROGRESS_FPS: '2', TMPDIR: folder, LC_ALL: 'C.UTF-8' },
       ...options.env,
     };
-    const confinement = resticConfinement(access, host.env['HOME'] ?? '/root', {
+    const confinement = await resticConfinement(access, host.env['HOME'] ?? '/root', {
       ...prepared,
       writes: [folder, host.cache, ...(prepared.writes ?? [])],
     });

@@ -1,7 +1,8 @@
 /** What a program that handles data from outside may do, and the options of `incus-sidecar sandbox` that enforce it (decision 70). */
 import { basename, dirname, resolve } from 'node:path';
 import { isWithin } from '@incus/base/paths.js';
-import { existsSync } from '../lanes/blocking.js';
+import { isPresent } from '../lanes/files.js';
+import { isLaneFault } from '../lanes/lane.js';
 
 /** Debian and systemd give these IDs to nobody, and a container with 65,536 IDs has them. So no such program can signal a different kind. */
 export const USERS = { root: 0, reader: 65_520, skopeo: 65_521, lego: 65_522, s3: 65_523 } as const;
@@ -81,5 +82,10 @@ export function sandboxOptions(confinement: Confinement, program: string, ownFol
 }
 
 /** The files that the values of variables name, also in lists. A secret that only looks like a path must not become an argument. */
-export const pathsIn = (values: readonly (string | undefined)[]): string[] =>
-  values.flatMap((value = '') => (/^\/[^/]/.test(value) ? value.split(/[:,](?=\/[^/])/) : [])).filter((path) => existsSync(path));
+export async function pathsIn(values: readonly (string | undefined)[]): Promise<string[]> {
+  const paths = values.flatMap((value = '') => (/^\/[^/]/.test(value) ? value.split(/[:,](?=\/[^/])/) : []));
+  // Any other error would show the secret.
+  const isFile = (path: string): Promise<boolean> => isPresent(path).catch((error: unknown) => isLaneFault(error) && Promise.reject(error));
+  const found = await Promise.all(paths.map(isFile));
+  return paths.filter((_, index) => found[index]);
+}

@@ -104,7 +104,7 @@ export class Skopeo {
       ];
       const argv = words(`docker://${image.repository}${image.version}`, flags);
       const env = this.environment(folder);
-      const reads = ['/etc/containers', ...pathsIn([env['SSL_CERT_FILE'], env['SSL_CERT_DIR']])];
+      const reads = ['/etc/containers', ...(await pathsIn([env['SSL_CERT_FILE'], env['SSL_CERT_DIR']]))];
       const confinement = { user: 'skopeo', network: true, reads, owns: [folder, ...owns] } as const;
       const options = { env, confinement, ...deadline, signal, outputBytesMax: DOCUMENT_BYTES_MAX };
       const { exitCode, stdout, stderr } = await run(['skopeo', '--insecure-policy', `--tmpdir=${folder}`, ...argv], options);

@@ -257,6 +257,8 @@ export class DnsmasqProcess {
     if (readText(this.paths.raw) === undefined) return undefined;
     for (const entry of readdirSync('/proc')) {
       if (!/^[0-9]+$/.test(entry)) continue;
+      // Reading the command line of a process waits while that process waits for a stalled disk. Reading its name does not.
+      if (!readText(`/proc/${entry}/comm`)?.includes(PROGRAM)) continue;
       const cmdline = readText(`/proc/${entry}/cmdline`);
       if (cmdline === undefined || !this.isOurs(cmdline.split('\0'))) continue;
       const status = inspectProcess(Number(entry));
