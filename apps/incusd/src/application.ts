@@ -75,7 +75,7 @@ export async function createApplication(base: Base): Promise<Application> {
   const operations = (): OperationsService => http.nest.get(OperationsService);
   const auditor = new AuditTrail({
     ...{ store, log, trustedClock, memberName: base.memberName },
-    journal: new AuditJournal(join(settings.paths.databases, 'audit.pending')),
+    journal: new AuditJournal(join(settings.paths.databases, 'audit.pending'), settings.paths.sidecar, log),
     operation: (id) => (operations().has(id) ? operations().get(id) : undefined),
   });
   const fullDisk = new FullDiskRequests(store, base.reserve, (id) => (operations().has(id) ? operations().get(id).done : undefined));

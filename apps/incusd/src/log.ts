@@ -1,37 +1,34 @@
 import { pino, type Logger } from 'pino';
 import type { EventLogging } from '@incus/api/server/event.js';
 import { hideUrlSecrets } from '@incus/base/url-secrets.js';
+import { DirectLogFile, type LogFile } from '@incus/drivers/host/files/log-file.js';
 import { port } from './port.js';
 import type { Settings } from './config/settings.js';
 
 export type Log = Logger;
 export const Log = port('Log');
 
-/** What waits for room on a full disk; later lines are lost. In bytes. */
-const WAITING_MAX = 1024 * 1024;
+export const STDERR = 2;
 
-/**
- * Structured logs: to the log file when one was named, else to stderr. Warnings and up unless asked for more. Where they
- * cannot be written the daemon goes on: what was said meanwhile is written when there is room, or lost.
- */
-export function createLog(settings: Pick<Settings, 'logFile' | 'verbose' | 'debug'>): Log {
+/** Structured logs: to the log file when one was named, else to stderr. Warnings and up unless asked for more. */
+export function createLog(
+  settings: Pick<Settings, 'logFile' | 'verbose' | 'debug'>,
+  file: LogFile = new DirectLogFile(settings.logFile ?? STDERR),
+): Log {
   const level = settings.debug ? 'debug' : settings.verbose ? 'info' : 'warn';
-  const destination =
-    settings.logFile === undefined
-      ? pino.destination({ dest: 2, sync: true, maxLength: WAITING_MAX })
-      : pino.destination({ dest: settings.logFile, append: true, sync: true, mkdir: true, mode: 0o600, maxLength: WAITING_MAX });
-  // There is nowhere to tell of it.
-  destination.on('error', () => undefined);
   let listener: (line: string) => void = () => undefined;
   const heard = settings.debug ? 'debug' : 'info';
   const streams = [
-    { level, stream: destination },
+    { level, stream: { write: (line: string) => file.write(line) } },
     { level: heard, stream: { write: (line: string) => listener(line) } },
   ] as const;
   const log = pino(
     { level: heard, base: undefined, timestamp: pino.stdTimeFunctions.isoTime, hooks: { streamWrite: (line) => hideUrlSecrets(line) } },
     pino.multistream([...streams]),
   );
+  // Listeners hear of it at once, and the file when it works again.
+  file.onFailure = (err) => log.error({ err }, 'could not write the log');
+  file.onLoss = (lines) => log.warn({ lines }, 'log lines were lost while the log could not be written');
   setListener.set(log, (given) => (listener = given));
   return log;
 }

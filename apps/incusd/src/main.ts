@@ -8,7 +8,6 @@ import { followSchemaLocally } from '@incus/db/store/schema-watch.js';
 import { Store, type StoreOptions } from '@incus/db/store/store.js';
 import { storedFormerNodes, storedPeers } from '@incus/db/repositories/cluster/stored-peers.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { libc } from '@incus/drivers/host/libc.js';
 import { closeProcessBroker, openProcessBroker, sandbox } from '@incus/drivers/host/programs/process.js';
 import { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js';
 import { ServiceManager } from '@incus/drivers/host/programs/service-manager.js';
@@ -34,7 +33,7 @@ import { createStateTree } from './config/state-tree.js';
 import { EarlyAnswers } from './http/early-answers.js';
 import { listenUnix, refuseSecondDaemon } from './http/listeners.js';
 import { Lifecycle } from './lifecycle.js';
-import { createLog, type Log } from './log.js';
+import type { Log } from './log.js';
 import { clusterFiles, finishReplacement, loadCertificate, loadOrCreateCertificate, ShownCertificate } from './member/certificate.js';
 import { applyGlobalPatch } from './server/database-patch.js';
 import { openMemberFormats } from './config/format-file.js';
@@ -52,6 +51,9 @@ import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { writeFile } from '@incus/drivers/host/lanes/files.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { OwnPresence } from './member/own-presence.js';
+import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
+import { userNames } from '@incus/drivers/host/sockets/user-names.js';
+import { ProcessOutput } from './process-output.js';
 
 /** Whatever still runs at a stop gets this long to finish. */
 const DRAIN_MS = 5_000;
@@ -65,6 +67,8 @@ const MAJORITY_MS = 1_000;
 const QUEUED_PATIENCE_MS = 5_000;
 /** HTTPS clients that were queued during a restart are refused if the start takes longer. */
 const QUEUED_HTTPS_MS = 30_000;
+
+const output = new ProcessOutput();
 
 // Not awaited here: the bundle is a script, which V8 can keep compiled.
 void run(process.argv.slice(2));
@@ -88,8 +92,7 @@ async function run(given: readonly string[]): Promise<void> {
     }
   } catch (error) {
     // What is expected to go wrong says what to do; the rest is for us.
-    process.stderr.write(`${error instanceof Error && !(error instanceof Fault) ? (error.stack ?? error.message) : messageOf(error)}\n`);
-    process.exit(1);
+    output.exit(1, error instanceof Error && !(error instanceof Fault) ? (error.stack ?? error.message) : messageOf(error));
   }
 }
 
@@ -103,7 +106,8 @@ async function runDaemon(given: Flags): Promise<void> {
   sandbox.ownFolders = [settings.paths.dir, settings.paths.run, settings.paths.logs, settings.paths.cache];
   if (!settings.fake && !existsSync(settings.paths.sidecar))
     throw new Fault('unavailable', 'The program incus-sidecar is missing. Reinstall the package, or set INCUS_SIDECAR to its path');
-  const log = createLog(settings);
+  const log = await output.openLog(settings);
+  nameLookups.install();
   const lifecycle = new Lifecycle();
   const serviceManager = new ServiceManager(settings.notifySocket, (message) => log.warn(message));
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => lifecycle.requestStop({ force: false, host: false }));
@@ -111,7 +115,7 @@ async function runDaemon(given: Flags): Promise<void> {
   process.on('SIGPWR', () => lifecycle.requestStop({ force: false, host: true }));
   process.on('uncaughtException', (error) => {
     log.fatal({ err: error }, 'internal error: the daemon stops');
-    process.exit(70);
+    output.exit(70);
   });
 
   await nameProcess(log);
@@ -125,6 +129,7 @@ async function runDaemon(given: Flags): Promise<void> {
   await openMemberFormats(settings.paths, log);
   await openLanes(settings);
   if (!settings.fake) await openBroker(settings, log);
+  void userNames.learn(process.geteuid?.() ?? 0);
   const { paths } = settings;
   finishReplacement(clusterFiles(paths));
   await applyStagedRecovery(paths, log);
@@ -134,7 +139,7 @@ async function runDaemon(given: Flags): Promise<void> {
   reserve.prepare();
   const local = await reserve.opening(() => LocalStore.open(paths.localDatabase, clock.nowMs()));
   // It may have to wait for others, to answer or to be upgraded, and nothing runs yet that would have to be stopped.
-  const leave = (): void => process.exit(0);
+  const leave = (): void => output.exit(0);
   lifecycle.stopping.addEventListener('abort', leave);
   await recoverInterruptedJoin(local, paths, identity, log);
   const isAlone = local.logPlace().listen === '';
@@ -145,8 +150,7 @@ async function runDaemon(given: Flags): Promise<void> {
     const isLasting = fault.kind === 'precondition';
     const outcome = isLasting ? fault.message : 'the cluster log failed: the daemon stops and recovers at its next start';
     log.fatal({ err: fault, ...fault.detail }, outcome);
-    if (isLasting) process.stderr.write(`${outcome}\n`);
-    process.exit(70);
+    output.exit(70, isLasting ? outcome : undefined);
   });
   await logs.beginIfNew(local.logPlace(), paths.database);
   const memberName = (): string => thisMember.name;
@@ -250,8 +254,7 @@ async function runDaemon(given: Flags): Promise<void> {
   await store.close();
   local.close();
   log.info('stopped');
-  process.once('exit', (status) => libc().exitNow(status));
-  process.exit(0);
+  output.exit(0);
 }
 
 /** What features begin with has to be right: a member that starts first waits for the others, and answers 503 meanwhile. */
@@ -271,7 +274,7 @@ async function majorityIsThere(store: Store, lifecycle: Lifecycle, log: Log, lat
     if (!lifecycle.stopping.aborted) continue;
     log.info('stopped while waiting for other members');
     await store.close();
-    process.exit(0);
+    output.exit(0);
   }
 }
 

@@ -38,6 +38,7 @@ static const struct {
 	{ "intercept", command_intercept },
 	{ "lane", command_lane },
 	{ "lend", command_lend },
+	{ "log", command_log },
 	{ "monitor", command_monitor },
 	{ "mount", command_mount },
 	{ "nodes", command_nodes },

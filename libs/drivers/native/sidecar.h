@@ -36,6 +36,7 @@ int command_init(int argc, char **argv);
 int command_intercept(int argc, char **argv);
 int command_lane(int argc, char **argv);
 int command_lend(int argc, char **argv);
+int command_log(int argc, char **argv);
 int command_monitor(int argc, char **argv);
 int command_mount(int argc, char **argv);
 int command_nodes(int argc, char **argv);

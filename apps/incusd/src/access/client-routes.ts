@@ -1,10 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { userInfo } from 'node:os';
 import { Fault } from '@incus/base/fault.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { certificateExists, getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import { serverConfigNow, globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { userNames } from '@incus/drivers/host/sockets/user-names.js';
 import type { Caller } from './caller.js';
 import { CLIENT_CLASSES, type ClientClass, type Route, type Routes, routesOf } from './route-settings.js';
 import { TlsConnections } from './tls-connections.js';
@@ -12,8 +12,10 @@ import { TlsConnections } from './tls-connections.js';
 /** What a known certificate is. Undefined: it is not in the trust store. */
 type Lookup = (fingerprint: string) => { readonly projects: ReadonlySet<string> | undefined; readonly isApplicant?: true } | undefined;
 
+const OWN_UID = process.geteuid?.() ?? 0;
+
 /** Root and the daemon's own user can always correct the routes on the Unix socket. */
-const isOwner = (username: string): boolean => username === 'root' || username === userInfo().username;
+const isOwner = (username: string): boolean => username === 'root' || username === userNames.of(OWN_UID);
 
 /** Follows `authorization.client.*`. A new route ends the connections of the remote clients of its class, which may have lost rights. */
 export class ClientRoutes {

@@ -151,11 +151,7 @@ export class AuditTrail implements Auditor {
 
   private put(entry: AuditEntry, isDone: boolean, key = this.nextKey()): void {
     this.pending.set(key, { entry, isDone });
-    try {
-      this.options.journal.add(key, entry);
-    } catch (error) {
-      this.options.log.error({ err: error }, 'could not write to the audit journal; entries are lost if the daemon is killed now');
-    }
+    this.options.journal.add(key, entry);
     if (isDone) this.storing.after(GATHERED_MS);
   }
 

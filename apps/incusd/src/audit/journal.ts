@@ -1,14 +1,26 @@
 import type { AuditEntry } from '@incus/api/access/audit.js';
-import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, writeSync } from '@incus/drivers/host/lanes/blocking.js';
+import { existsSync, readFileSync } from '@incus/drivers/host/lanes/blocking.js';
+import { DirectLogFile, type LogFile } from '@incus/drivers/host/files/log-file.js';
+import { LogProcess } from '@incus/drivers/host/files/log-process.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import type { Log } from '../log.js';
 
 /**
  * What is not in the database yet, so that a daemon that is killed forgets nothing. A request adds two lines, one when it begins and
- * one when it ends: they are written at once and not synced, which costs microseconds.
+ * one when it ends: they leave the daemon at once and are not synced, which costs microseconds.
  */
 export class AuditJournal {
-  private descriptor: number | undefined;
+  private readonly file: LogFile;
 
-  constructor(private readonly path: string) {}
+  constructor(
+    private readonly path: string,
+    sidecar: string,
+    log: Log,
+  ) {
+    this.file = lanes.isOpen ? new LogProcess(sidecar, path) : new DirectLogFile(path);
+    this.file.onFailure = (err) => log.error({ err }, 'could not write to the audit journal; entries are lost if the daemon is killed now');
+    this.file.onLoss = (lines) => log.warn({ lines }, 'the audit journal has missed lines; their entries still reach the database');
+  }
 
   /** What an earlier daemon left, by key: of each entry the last state. */
   read(): ReadonlyMap<string, AuditEntry> {
@@ -16,27 +28,22 @@ export class AuditJournal {
     return new Map(readFileSync(this.path, 'utf8').split('\n').flatMap(entryIn));
   }
 
-  /** Begins with an end of line: what was written before may have been cut off. */
   add(key: string, entry: AuditEntry): void {
-    writeSync(this.opened(), `\n${JSON.stringify([key, entry])}`);
+    this.file.write(lineOf([key, entry]));
   }
 
   /** Forgets everything else. */
   keep(entries: Iterable<readonly [string, AuditEntry]>): void {
-    ftruncateSync(this.opened());
-    for (const [key, entry] of entries) this.add(key, entry);
+    this.file.replace([...entries].map(lineOf).join(''));
   }
 
   close(): void {
-    if (this.descriptor !== undefined) closeSync(this.descriptor);
-    this.descriptor = undefined;
-  }
-
-  private opened(): number {
-    this.descriptor ??= openSync(this.path, 'a', 0o600);
-    return this.descriptor;
+    this.file.close();
   }
 }
+
+/** Begins with an end of line: what was written before may have been cut off. */
+const lineOf = (pair: readonly [string, AuditEntry]): string => `\n${JSON.stringify(pair)}`;
 
 /** @returns Nothing for a line that was cut off when the machine lost its power. */
 function entryIn(line: string): [string, AuditEntry][] {

@@ -1,5 +1,6 @@
 import { dirname, join } from 'node:path';
 import { chmod, lstat, mkdir } from '@incus/drivers/host/lanes/files.js';
+import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import type { Paths } from './settings.js';
 
 /** Directories below INCUS_DIR with their modes, as operators and upstream's tests expect them. */
@@ -26,15 +27,12 @@ export async function createStateTree(paths: Paths): Promise<void> {
     [join(paths.dir, 'virtual-machines-snapshots'), 0o700],
   ];
   for (const [folder, mode] of folders) {
+    const found = await ifPresent(lstat(folder));
     // A link leads to a custom volume (`storage.backups_volume`, `storage.images_volume`) that is mounted later.
-    if (await isLink(folder)) continue;
+    if (found?.isSymbolicLink()) continue;
+    // Even a change that changes nothing waits for a stalled disk, and the logs may have their own.
+    if (found?.isDirectory() && (found.mode & 0o7777) === mode) continue;
     await mkdir(folder, { recursive: true });
     await chmod(folder, mode);
   }
 }
-
-const isLink = (path: string): Promise<boolean> =>
-  lstat(path).then(
-    (found) => found.isSymbolicLink(),
-    () => false,
-  );

@@ -1,5 +1,4 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { lookup } from 'node:dns/promises';
 import { invalid, notImplemented } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
@@ -10,6 +9,7 @@ import { checkLoggingTargets } from '@incus/api/server/logging-checks.js';
 import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { checkTpmAuthority } from '@incus/drivers/instance/qemu/devices/tpm-certificates.js';
 import { changedValues } from '@incus/api/values/stored-values.js';
+import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
 import type { Caller } from '../access/caller.js';
 import { authorizationScriptletError } from '../access/scriptlet/authorization-scriptlet.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -83,7 +83,7 @@ function difference(before: ConfigMap, after: ConfigMap): ConfigMap {
 async function checkHosts(changes: ConfigMap): Promise<void> {
   for (const { key, value, host } of hostsToResolve(changes)) {
     try {
-      await lookup(host);
+      await nameLookups.addressesOf(host);
     } catch {
       throw invalid(serverConfigError(key, value, `Couldn't resolve ${quote(host)}`));
     }

@@ -12,16 +12,14 @@ export interface Libc {
   setsockopt(fd: number, level: number, name: number, value: Buffer): number;
   /** @returns The `struct sockaddr` that a socket is bound to; undefined for a descriptor of something else. */
   socketName(fd: number): Buffer | undefined;
-  /** A stream socket of the family. @returns A descriptor, or -1 when it failed. */
+  /** A stream socket of the family that never blocks. @returns A descriptor, or -1 when it failed. */
   openStream(family: number): number;
-  /** Waits in another thread. @returns Whether the connection is there. */
-  connectStream(fd: number, address: Buffer): Promise<boolean>;
+  /** Begins to connect, or tells how far that is. @returns 0, or the number of the error. */
+  connectStream(fd: number, address: Buffer): number;
   /** Of the requests without an argument. @returns A descriptor or a number, or -1 when it failed. */
   ioctl(fd: number, request: number): number;
   /** Of the requests with a structure, which it may fill. @returns 0, or the number of the error. */
   ioctlWith(fd: number, request: number, argument: Buffer): number;
-  /** @returns Undefined for a uid without a name. */
-  userName(uid: number): string | undefined;
   /** @returns Where the next part of that kind begins: `nothing` when there is none, `unknown` when the file cannot tell. */
   seek(fd: number, offset: number, whence: number): number | 'nothing' | 'unknown';
   /** @returns Another descriptor of the same file or socket, or -1 when it failed. */
@@ -53,6 +51,7 @@ const AF_UNIX = 1;
 const SOCKADDR_BYTES = 128;
 const SOCK_STREAM = 1;
 const SOCK_DGRAM = 2;
+const SOCK_NONBLOCK = 0o4000;
 const SOCK_CLOEXEC = 0o2000000;
 const MSG_NOSIGNAL = 0x4000;
 const F_DUPFD_CLOEXEC = 1030;
@@ -72,9 +71,6 @@ export function libc(): Libc {
   if (bound !== undefined) return bound;
   const koffi = createRequire(import.meta.url)('koffi') as Koffi;
   const self = koffi.load(null);
-  // The first member is all that is read of it.
-  const passwd = koffi.struct({ pw_name: 'char *' });
-  const getpwuid = self.func('getpwuid', koffi.pointer(passwd), ['uint32_t']);
   const getsockopt = self.func('getsockopt', 'int', ['int', 'int', 'int', koffi.out('uint8_t *'), koffi.inout('uint32_t *')]);
   const setsockopt = self.func('setsockopt', 'int', ['int', 'int', 'int', 'uint8_t *', 'uint32_t']);
   const connect = self.func('connect', 'int', ['int', 'uint8_t *', 'uint32_t']);
@@ -107,13 +103,8 @@ export function libc(): Libc {
       const name = Buffer.alloc(SOCKADDR_BYTES);
       return getsockname(fd, name, [name.length]) === 0 ? name : undefined;
     },
-    openStream: (family) => socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0) as number,
-    connectStream: (fd, address) =>
-      new Promise((resolve, reject) => {
-        connect.async(fd, address, address.length, (error: Error | null, result: number) =>
-          error === null ? resolve(result === 0) : reject(error),
-        );
-      }),
+    openStream: (family) => socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0) as number,
+    connectStream: (fd, address) => (connect(fd, address, address.length) === 0 ? 0 : koffi.errno()),
     ioctl: (fd, request) => ioctl(fd, request) as number,
     ioctlWith: (fd, request, argument) => (ioctl(fd, request, 'uint8_t *', argument) === 0 ? 0 : koffi.errno()),
     seek: (fd, offset, whence) => {
@@ -131,10 +122,6 @@ export function libc(): Libc {
       return result;
     },
     setBlocking: (fd) => void fcntl(fd, F_SETFL, 'int', 0),
-    userName: (uid) => {
-      const entry = getpwuid(uid) as unknown;
-      return entry === null ? undefined : (koffi.decode(entry, passwd) as { pw_name: string }).pw_name;
-    },
     sendDatagram: (path, text, descriptor) => {
       const fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) as number;
       if (fd < 0) return koffi.errno();

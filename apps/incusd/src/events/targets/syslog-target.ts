@@ -1,5 +1,4 @@
 import { createSocket } from 'node:dgram';
-import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -7,6 +6,7 @@ import type { Event, EventLogging } from '@incus/api/server/event.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { parseSyslogAddress, type SyslogAddress, syslogFacility } from '@incus/api/server/syslog-config.js';
 import { systemTrust } from '@incus/client/web/authorities.js';
+import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
 import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 import type { EventTarget } from './event-target.js';
@@ -98,7 +98,7 @@ export class SyslogTarget implements EventTarget {
 
 async function sendDatagrams(lines: readonly string[], { host, port }: SyslogAddress): Promise<void> {
   // UDP cannot tell which address of a name works, and most servers listen on IPv4.
-  const { address, family } = await lookup(host, { verbatim: false });
+  const [{ address, family }] = await nameLookups.addressesOf(host, { verbatim: false });
   const socket = createSocket(family === 6 ? 'udp6' : 'udp4');
   try {
     for (const line of lines)

@@ -1,4 +1,3 @@
-import { lookup } from 'node:dns/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Injectable } from '@nestjs/common';
 import { splitHostPort } from '@incus/base/host-port.js';
@@ -7,6 +6,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { MTU_DEFAULT } from '@incus/drivers/network/config/bridge-settings.js';
 import { mtuAt } from '@incus/drivers/network/mesh/mesh-links.js';
+import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -64,7 +64,7 @@ export class MeshEndpointReconciler {
 
   private async measure(): Promise<Pick<MeshEndpoint, 'address' | 'mtu'>> {
     const { host } = splitHostPort(this.thisMember.address);
-    const address = host === '' ? '' : canonicalValue((await lookup(host)).address);
+    const address = host === '' ? '' : canonicalValue((await nameLookups.addressesOf(host))[0].address);
     const mtu = this.settings.fake ? MTU_DEFAULT : await mtuAt(address);
     if (mtu === undefined && address !== '') throw new Error(`No interface of this host has its cluster address ${address}`);
     return { address, mtu: mtu ?? MTU_DEFAULT };

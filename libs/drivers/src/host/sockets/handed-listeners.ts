@@ -1,9 +1,9 @@
-import { lookup } from 'node:dns/promises';
 import { SocketAddress } from 'node:net';
 import { endianness } from 'node:os';
 import { libc } from '../libc.js';
 import type { HandedDescriptor, ServiceManager } from '../programs/service-manager.js';
 import { closeSync } from '../lanes/blocking.js';
+import { nameLookups } from '../network/name-lookups.js';
 
 const STORED_NAME = 'stored-listener';
 const AF_INET = 2;
@@ -50,7 +50,7 @@ const isStored = ({ name }: HandedDescriptor): boolean => name === STORED_NAME;
 
 /** A name that does not resolve matches nothing; listening on it then reports the cause. */
 async function addressesOf(host: string): Promise<string[]> {
-  const found = await lookup(host, { all: true }).catch(() => []);
+  const found = await nameLookups.addressesOf(host).catch(() => []);
   return found.map(({ address, family }) => new SocketAddress({ address, family: family === 6 ? 'ipv6' : 'ipv4' }).address);
 }
 

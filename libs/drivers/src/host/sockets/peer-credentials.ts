@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { libc } from '../libc.js';
+import { userNames } from './user-names.js';
 
 const SOL_SOCKET = 1;
 const SO_PEERCRED = 17;
@@ -42,11 +43,17 @@ export function sendWithDescriptor(socket: Socket, text: string, descriptor: num
   return fd < 0 || socket.writableLength > 0 ? EBADF : libc().sendDescriptor(fd, Buffer.from(text), descriptor);
 }
 
+/** Lets {@link userOfPeer} name a user of a directory service. Never rejects. */
+export async function learnUserOfPeer(socket: Socket): Promise<void> {
+  const peer = credentialsOfPeer(socket);
+  if (peer !== undefined) await userNames.learn(peer.uid);
+}
+
 /**
  * The user at the other end of a unix connection.
  * @returns `uid=N` for a user without a name. Empty when there is no connection any more, or none of the kernel's.
  */
 export function userOfPeer(socket: Socket): string {
   const peer = credentialsOfPeer(socket);
-  return peer === undefined ? '' : (libc().userName(peer.uid) ?? `uid=${peer.uid}`);
+  return peer === undefined ? '' : userNames.of(peer.uid);
 }

@@ -1,5 +1,7 @@
 import { type Server, Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
+import { constants } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { parseIp } from '@incus/api/values/address.js';
 import { libc } from '../libc.js';
@@ -8,8 +10,7 @@ import { closeSync, readFileSync } from '../lanes/blocking.js';
 /** Connections whose packets carry a signature (RFC 2385): both ends need the same password. Node has no words for them. */
 
 const FAMILIES = { 4: 2, 6: 10 } as const;
-const SOL_SOCKET = 1;
-const SO_SNDTIMEO = 21;
+const CONNECT_POLL_MS = 50;
 const IPPROTO_TCP = 6;
 const TCP_MD5SIG = 14;
 export const PASSWORD_BYTES_MAX = 80;
@@ -70,13 +71,20 @@ export async function signedConnection({ host, port, timeoutMs }: Target, passwo
   const fd = libc().openStream(address.length === 16 ? FAMILIES[4] : FAMILIES[6]);
   if (fd < 0) throw new Fault('internal', 'Cannot open a socket');
   try {
-    const wait = new BigInt64Array([BigInt(Math.trunc(timeoutMs / 1000)), BigInt((timeoutMs % 1000) * 1000)]);
-    libc().setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, Buffer.from(wait.buffer));
     setPassword(fd, socketAddress(host, 0), password);
-    if (!(await libc().connectStream(fd, address))) throw new Fault('internal', `${host} does not answer, or has another password`);
+    if (!(await connects(fd, address, timeoutMs))) throw new Fault('internal', `${host} does not answer, or has another password`);
     return new Socket({ fd, readable: true, writable: true });
   } catch (error) {
     closeSync(fd);
     throw error;
+  }
+}
+
+/** Polls: a few silent neighbours would otherwise take all threads of Node's pool. */
+async function connects(fd: number, address: Buffer, timeoutMs: number): Promise<boolean> {
+  const { EINPROGRESS, EALREADY } = constants.errno;
+  for (const untilMs = performance.now() + timeoutMs; ; await pause(CONNECT_POLL_MS)) {
+    const error = libc().connectStream(fd, address);
+    if ((error !== EINPROGRESS && error !== EALREADY) || performance.now() >= untilMs) return error === 0;
   }
 }
