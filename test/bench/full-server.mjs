@@ -21,11 +21,7 @@ const REST_MS = 120_000;
 
 /** @param {readonly Daemon[]} daemons Ours first. @param {Table} table @param {boolean} withMany */
 export async function fullServer(daemons, { compare, record }, withMany) {
-  for (const daemon of daemons) {
-    await daemon.incus(['storage', 'create', 'btrfs', 'btrfs', 'size=10GiB']);
-    await daemon.incus(['profile', 'device', 'set', 'default', 'root', 'pool=btrfs']);
-    await firstCommand(daemon);
-  }
+  for (const daemon of daemons) await useBtrfs(daemon);
   // Ours goes last, beside the other daemon's containers, and is watched from its last launch on.
   const launches = [];
   for (const daemon of daemons.toReversed()) launches.unshift(await launch(daemon, 0));
@@ -59,14 +55,21 @@ export async function fullServer(daemons, { compare, record }, withMany) {
   growth('memory for one container', memoryMiB(ours) * share, memory[0]);
 }
 
+/** Also unpacks the image there. @param {Daemon} daemon */
+export async function useBtrfs(daemon) {
+  await daemon.incus(['storage', 'create', 'btrfs', 'btrfs', 'size=10GiB']);
+  await daemon.incus(['profile', 'device', 'set', 'default', 'root', 'pool=btrfs']);
+  await firstCommand(daemon);
+}
+
 /** Names differ between the daemons, because LXC names cgroups after the instance. @param {Daemon} daemon @param {number} from */
-async function launch(daemon, from) {
+export async function launch(daemon, from, count = RUNNING) {
   await untilQuiet();
   const mainMs = () => Number(readFileSync(`/proc/${daemon.pid}/task/${daemon.pid}/schedstat`, 'utf8').split(' ')[0]) / 1e6;
-  const names = Array.from({ length: RUNNING }, (_, at) => `${daemon.name}${from + at}`);
+  const names = Array.from({ length: count }, (_, at) => `${daemon.name}${from + at}`);
   const before = mainMs();
   const ms = await timed(() => inParallel(names, CLIENTS, (name) => daemon.incus(['launch', 'tiny', name])));
-  return { seconds: ms / 1000, mainMs: (mainMs() - before) / RUNNING };
+  return { seconds: ms / 1000, mainMs: (mainMs() - before) / count };
 }
 
 /** @param {Daemon} daemon */
