@@ -20,6 +20,8 @@ export class Journal {
   /** Held by the change or the recovery that works on a record. */
   private readonly locks = new Locks();
   private readonly opened = new Map<string, () => void>();
+  /** The keys of the open records that have their row already. */
+  private readonly written = new Set<string>();
 
   constructor(@LocalStoreOf private readonly local: LocalStore) {}
 
@@ -31,6 +33,8 @@ export class Journal {
   }
 
   pending(): JournalRecord[] {
+    // Each change asks several times, and mostly all rows are open ones.
+    if (this.local.journal.count() === this.written.size) return [];
     return this.list().filter((record) => !this.isOpen(record));
   }
 
@@ -63,6 +67,7 @@ export class Journal {
   /** Replaces the stored records with the same keys. */
   async write(...records: readonly JournalRecord[]): Promise<void> {
     this.local.journal.put(...records.map(rowOf));
+    for (const key of records.map(keyOf)) if (this.opened.has(key)) this.written.add(key);
     // A power cut also ends a frozen guest.
     if (records.some(({ kind }) => kind !== 'instance-freeze')) await this.local.journal.sync();
   }
@@ -86,6 +91,7 @@ export class Journal {
     const key = keyOf(record);
     const release = this.opened.get(key);
     this.opened.delete(key);
+    this.written.delete(key);
     release?.();
   }
 

@@ -44,6 +44,10 @@ export class JournalTable {
     return this.connection.all<JournalRow>('SELECT pool, project, name, type, kind, snapshot, value FROM volume_intents');
   }
 
+  count(): number {
+    return this.connection.get<{ count: number }>('SELECT count(*) AS count FROM volume_intents')?.count ?? 0;
+  }
+
   /** Writes all rows or none. */
   put(...rows: readonly JournalRow[]): void {
     const sql = 'INSERT OR REPLACE INTO volume_intents (pool, project, name, type, kind, snapshot, value) VALUES (?, ?, ?, ?, ?, ?, ?)';

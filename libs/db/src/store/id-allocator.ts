@@ -12,7 +12,7 @@ export class IdsExhausted extends Error {
  * Reservations are rows of `id_blocks`: `next` is the first key nobody has reserved.
  */
 export class IdAllocator {
-  private readonly blocks = new Map<string, { next: number; end: number }>();
+  private readonly blocks = new Map<string, { next: number; end: number; size: number }>();
 
   /**
    * @param isUsed SQLite gives rows that are inserted without a key the next one, which a member may have reserved.
@@ -35,7 +35,12 @@ export class IdAllocator {
 
   /** What {@link reserveBlock} gave, once it is committed. A crash wastes what is left of it. */
   grant(table: string, start: number, count: number): void {
-    this.blocks.set(table, { next: start, end: start + count });
+    this.blocks.set(table, { next: start, end: start + count, size: count });
+  }
+
+  /** Of the last block; 0 without one. */
+  blockSize(table: string): number {
+    return this.blocks.get(table)?.size ?? 0;
   }
 }
 

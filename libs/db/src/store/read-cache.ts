@@ -7,6 +7,8 @@ import type { Commit } from './store.types.js';
 const RESULTS_MAX = 1024;
 /** Characters of one result. Lists and large objects are read from SQLite each time. */
 const RESULT_SIZE_MAX = 8192;
+/** Only a schema step changes it, which empties the cache. It has no index. */
+const SCHEMA_TABLE = 'sqlite_schema';
 
 type Row = Readonly<Record<string, SqlValue>>;
 /** Rows by the parameters of a statement. */
@@ -69,7 +71,8 @@ export class ReadCache {
     if (known !== undefined || this.statements.has(sql)) return known;
     const views = (this.views ??= this.readViews());
     const words = [...new Set(sql.toLowerCase().match(/\w+/g))];
-    const isFollowed = (word: string): boolean => isCaptured(word) && !views.has(word) && !word.startsWith('pragma');
+    const isFollowed = (word: string): boolean =>
+      (isCaptured(word) || word === SCHEMA_TABLE) && !views.has(word) && !word.startsWith('pragma');
     const results = words.every(isFollowed) && unrepeatablePart(sql) === undefined ? new Map<string, readonly Row[]>() : undefined;
     this.statements.set(sql, results);
     if (results !== undefined) for (const word of words) this.byWord.set(word, [...(this.byWord.get(word) ?? []), results]);

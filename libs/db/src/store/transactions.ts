@@ -17,6 +17,8 @@ import { encodeCommand, isTooLarge, type Outcome, tooLarge, type WriteSet } from
 
 /** Keys reserved for a transaction that ran out of those of one table; doubled each time it does so again. */
 const KEYS_MIN = 64;
+/** Each further block of a table is twice as large, up to this. One instance takes about 20 keys of `instances_config`. */
+const KEYS_USUAL_MAX = 2_048;
 /** More rows of one table in one transaction are a mistake. */
 const KEYS_MAX = 65_536;
 /** Every transaction gets its locks, see `RowLocks`; a transaction that is overtaken for so long has met a mistake. */
@@ -217,7 +219,8 @@ export class Transactions {
   }
 
   private async reserve(table: string, reserved: Map<string, number>, calledMs: number): Promise<void> {
-    const count = (reserved.get(table) ?? KEYS_MIN / 2) * 2;
+    const usual = Math.min(Math.max(KEYS_MIN, 2 * this.ids.blockSize(table)), KEYS_USUAL_MAX);
+    const count = Math.max(usual, 2 * (reserved.get(table) ?? 0));
     if (count > KEYS_MAX) throw invalid(`The change is too large: at most ${KEYS_MAX} rows of a table can be written at once`, { table });
     reserved.set(table, count);
     const start = await this.run(async (tx) => reserveBlock(tx, table, count), calledMs);

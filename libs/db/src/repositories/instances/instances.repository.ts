@@ -174,6 +174,9 @@ export const listInstanceNames = (view: View, project: string | undefined): { pr
 export const listInstancesOfMember = (view: View, nodeId: number): InstanceRecord[] =>
   records(view, instanceRows(view, 'i.node_id = ?', nodeId));
 
+export const listInstancesByIds = (view: View, ids: readonly number[]): InstanceRecord[] =>
+  ids.length === 0 ? [] : records(view, instanceRows(view, 'i.id IN (SELECT value FROM json_each(?))', JSON.stringify(ids)));
+
 export function findInstance(view: View, project: string, name: string): InstanceRecord | undefined {
   return found(view, `${SELECT} WHERE i.project_id = (SELECT id FROM projects WHERE name = ?) AND i.name = ?`, project, name);
 }
@@ -277,10 +280,12 @@ export function layersOf(
 
 /** Sets single keys of the instance's own config; an empty value removes one. @throws Fault `not-found` */
 export function patchInstanceConfig(tx: Tx, id: number, changes: Readonly<Record<string, string>>): void {
+  let isFound = false;
   for (const [key, value] of Object.entries(changes)) {
     if (value === '') tx.run('DELETE FROM instances_config WHERE instance_id = ? AND key = ?', id, key);
     else if (tx.run('UPDATE instances_config SET value = ? WHERE instance_id = ? AND key = ?', value, id, key).changes === 0) {
-      if (tx.get('SELECT id FROM instances WHERE id = ?', id) === undefined) throw notFound('Instance not found');
+      isFound ||= tx.get('SELECT id FROM instances WHERE id = ?', id) !== undefined;
+      if (!isFound) throw notFound('Instance not found');
       tx.run(
         'INSERT INTO instances_config (id, instance_id, key, value) VALUES (?, ?, ?, ?)',
         tx.nextId('instances_config'),
@@ -302,7 +307,7 @@ export async function setInstanceStateful(tx: Tx, id: number, isStateful: boolea
 }
 
 export async function touchInstance(tx: Tx, id: number, usedAt: string): Promise<void> {
-  await tx.manager.update(instances, { id }, { last_use_date: usedAt });
+  tx.run('UPDATE instances SET last_use_date = ? WHERE id = ?', usedAt, id);
 }
 
 export async function deleteInstance(tx: Tx, id: number): Promise<void> {
