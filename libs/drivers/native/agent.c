@@ -8,6 +8,8 @@
  *   look ID PID START-TIME [FILE ...]
  *                              -> "look ID JSON": the interfaces of the process's network namespace and the content of
  *                                 files, null for those that cannot be read; "look ID" when the process is gone
+ *   measure ID PID START-TIME [FILE ...]
+ *                              -> the same, with only the counters of the interfaces
  *
  * Ends with its standard input, so that it never outlives the daemon.
  */
@@ -110,7 +112,8 @@ static void print_file(FILE *out, const char *path)
 }
 
 /* What a daemon wants to know about a thousand containers at once: here it costs no threads and no promises per file. */
-static void answer_look(unsigned long long id, pid_t pid, unsigned long long start_time, char *files)
+static void answer_look(unsigned long long id, pid_t pid, unsigned long long start_time, char *files,
+			void (*print_network)(FILE *, pid_t))
 {
 	char *text = NULL, *rest;
 	const char *separator = "";
@@ -123,7 +126,7 @@ static void answer_look(unsigned long long id, pid_t pid, unsigned long long sta
 	fprintf(out, "look %llu", id);
 	if (task_open(&task, pid, start_time) == 0) {
 		fputs(" {\"interfaces\":", out);
-		print_interfaces(out, pid);
+		print_network(out, pid);
 		fputs(",\"files\":[", out);
 		for (char *path = strtok_r(files, " ", &rest); path != NULL; path = strtok_r(NULL, " ", &rest)) {
 			fputs(separator, out);
@@ -149,7 +152,9 @@ static void obey(char *line)
 	else if (sscanf(line, "unwatch %llu", &id) == 1)
 		remove_watch(id);
 	else if (sscanf(line, "look %llu %d %llu%n", &id, &pid, &start_time, &files) == 3)
-		answer_look(id, pid, start_time, line + files);
+		answer_look(id, pid, start_time, line + files, print_interfaces);
+	else if (sscanf(line, "measure %llu %d %llu%n", &id, &pid, &start_time, &files) == 3)
+		answer_look(id, pid, start_time, line + files, netinfo_print_counters);
 	else
 		complain("agent: unknown order: %s", line);
 }

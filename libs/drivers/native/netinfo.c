@@ -187,3 +187,28 @@ void netinfo_print(FILE *out)
 	if (netlink >= 0)
 		close(netlink);
 }
+
+void netinfo_print_counters(FILE *out, pid_t pid)
+{
+	char line[512], name[IFNAMSIZ];
+	unsigned long long in[4], sent[4];
+	FILE *table;
+
+	snprintf(line, sizeof(line), "/proc/%d/net/dev", pid);
+	table = fopen(line, "re");
+	fputc('{', out);
+	for (int count = 0; table != NULL && count < LINKS_MAX && fgets(line, sizeof(line), table) != NULL;) {
+		/* A name has no colon, and neither have the headings. */
+		if (sscanf(line, " %15[^:]: %llu %llu %llu %llu %*u %*u %*u %*u %llu %llu %llu %llu", name, &in[0], &in[1], &in[2],
+			   &in[3], &sent[0], &sent[1], &sent[2], &sent[3]) != 9)
+			continue;
+		if (count++ > 0)
+			fputc(',', out);
+		json_print_string(out, name);
+		fprintf(out, ":{\"received\":[%llu,%llu,%llu,%llu]", in[0], in[1], in[2], in[3]);
+		fprintf(out, ",\"sent\":[%llu,%llu,%llu,%llu]}", sent[0], sent[1], sent[2], sent[3]);
+	}
+	fputc('}', out);
+	if (table != NULL)
+		fclose(table);
+}

@@ -1,10 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isFalse } from '@incus/api/values/go-text.js';
-import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
 import { canMeasure, type MeasuredInstance as Measurable } from '@incus/drivers/instance/capabilities/measuring.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { identitiesOfMember, instancesWithHostSources } from '@incus/db/repositories/instances/member-instances.js';
+import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../instances/spec/spec-builder.js';
 import { Log } from '../log.js';
@@ -15,7 +17,13 @@ import type { MeasuredInstance } from './instance-series.js';
 /** Has the drivers measure the running instances of this member. */
 @Injectable()
 export class InstanceMeasurements {
-  private readonly ownInstances = remembered((view) => listInstancesOfMember(view, this.thisMember.id).map((record) => this.known(record)));
+  private readonly ownInstances = remembered((view) => identitiesOfMember(view, this.thisMember.id));
+  /** By ID, for the instances that may have more than {@link ROOT_ONLY}. */
+  private readonly disks = remembered(
+    (view) => new Map(instancesWithHostSources(view, this.thisMember.id).map((one) => [one.id, disksOf(one)])),
+  );
+  /** Of instances that an earlier daemon has started. */
+  private readonly foundSpecs = new WeakMap<InstanceHandle, InstanceSpec>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -28,32 +36,31 @@ export class InstanceMeasurements {
   /** Measures all running instances at once, regardless of the caller. */
   async measure(): Promise<readonly MeasuredInstance[]> {
     const running = this.ownInstances(this.store).filter(({ id }) => this.runtime.isRunning(id));
-    const measured: MeasuredInstance[] = [];
-    for (const driver of this.runtime.allDrivers) {
-      if (!canMeasure(driver)) continue;
-      const own = running.filter((record) => record.type === driver.type);
-      const asked = own.flatMap((record) => this.measurable(record));
-      const found = await driver.measure(asked);
+    const disks = this.disks(this.store);
+    // Side by side, so that their waits for silent disks do not add up.
+    const byDriver = [...this.runtime.allDrivers].filter(canMeasure).map(async (driver) => {
+      const own = running.filter(({ type }) => type === driver.type);
+      const found = await driver.measure(own.flatMap(({ id }) => this.measurable(id, disks.get(id))));
+      const measured: MeasuredInstance[] = [];
       for (const { id, project, name, type } of own) {
         const figures = found.get(id);
         if (figures !== undefined) measured.push({ project, name, type, figures });
         else if (this.runtime.isRunning(id)) this.log.warn({ project, instance: name }, 'could not read the metrics of a running instance');
       }
-    }
-    return measured;
+      return measured;
+    });
+    return (await Promise.all(byDriver)).flat();
   }
 
-  private known(record: InstanceRecord): KnownInstance {
-    const { id, project, name, type } = record;
-    // One that runs and has none that was applied was found again after a start of the daemon.
-    const isFoundAgain = this.runtime.isRunning(id) && this.runtime.applied(id) === undefined;
-    const spec = isFoundAgain ? this.specs.known(record) : undefined;
-    return { id, project, name, type, disks: disksOf(record), spec };
+  private foundSpec(id: number, handle: InstanceHandle): InstanceSpec | undefined {
+    const record = this.foundSpecs.has(handle) ? undefined : this.store.readNow((view) => findInstanceById(view, id));
+    if (record !== undefined) this.foundSpecs.set(handle, this.specs.known(record));
+    return this.foundSpecs.get(handle);
   }
 
-  private measurable({ id, disks, spec: foundAgain }: KnownInstance): Measurable[] {
+  private measurable(id: number, disks = ROOT_ONLY): Measurable[] {
     const handle = this.runtime.handle(id);
-    const spec = this.runtime.applied(id) ?? foundAgain;
+    const spec = handle && (this.runtime.applied(id) ?? this.foundSpec(id, handle));
     if (handle === undefined || spec === undefined) return [];
     const filesystems = disks.map(({ source, mountpoint }) => ({ source: source ?? spec.volumePath, mountpoint }));
     return [{ spec, handle, filesystems }];
@@ -66,11 +73,7 @@ interface KnownDisk {
   readonly mountpoint: string;
 }
 
-/** Of a record only what is measured by: a thousand of them are remembered. */
-interface KnownInstance extends Pick<InstanceRecord, 'id' | 'project' | 'name' | 'type'> {
-  readonly disks: readonly KnownDisk[];
-  readonly spec: InstanceSpec | undefined;
-}
+const ROOT_ONLY: readonly KnownDisk[] = [{ source: undefined, mountpoint: '/' }];
 
 const disksOf = ({ expandedDevices }: InstanceRecord): KnownDisk[] =>
   Object.values(expandedDevices).flatMap((device): KnownDisk[] => {

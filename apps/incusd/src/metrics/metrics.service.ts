@@ -59,8 +59,8 @@ export class MetricsService {
     const view = JSON.stringify([project, allowed === undefined ? null : [...allowed].sort()]);
     const written = kept.texts.get(view) ?? kept.instances.then((instances) => this.write(instances, project, allowed));
     kept.texts.set(view, written);
-    // The server's own series are written while the drivers measure.
-    const [pieces, own] = await Promise.all([written, this.server.text(allowed)]);
+    // The server's own series are written while the drivers measure, so the drivers' requests leave first.
+    const [pieces, own] = await Promise.all([written, turn().then(() => this.server.text(allowed))]);
     return [...pieces, Buffer.from(`${own}# EOF\n`)];
   }
 

@@ -1,7 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
+import { startedIds } from '@incus/db/repositories/instances/member-instances.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { HealthMonitor } from '../../instances/health-checks/health-monitor.js';
 import { wantsAutostart } from '../../instances/startup/instance-autostart.js';
@@ -13,11 +14,7 @@ import { StoreOf } from '../../store.port.js';
 /** Finds the instances of this member that should run and do not, or that are unhealthy. */
 @Injectable()
 export class InstanceTroubles {
-  private readonly started = remembered((view) =>
-    listInstancesOfMember(view, this.thisMember.id)
-      .filter(({ config }) => config['volatile.last_state.power'] === 'RUNNING')
-      .map((record) => ({ id: record.id, project: record.project, name: record.name, startsWithHost: wantsAutostart(record) })),
-  );
+  private readonly started = remembered((view) => startedIds(view, this.thisMember.id));
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -35,11 +32,14 @@ export class InstanceTroubles {
   read(): InstanceTrouble[] {
     const { lifecycle, runtime } = this;
     const isSettled = lifecycle.phase === 'ready' && !lifecycle.instancesAreStarting && !this.thisMember.isEvacuated;
-    return this.started(this.store).flatMap(({ id, project, name, startsWithHost }): InstanceTrouble[] => {
+    const ids = this.started(this.store).filter((id) => runtime.isFailing(id) || !runtime.isRunning(id));
+    const suspects = this.store.readNow((view) => listInstancesByIds(view, ids));
+    return suspects.flatMap((record): InstanceTrouble[] => {
+      const { id, project, name } = record;
       if (runtime.isFailing(id)) return [{ project, name, state: 'failing' }];
       // Writing backup.yaml starts nothing, and must not make the finding flicker.
       const isBusy = runtime.isBusy(id) && runtime.activity(id) !== 'describe';
-      const isDown = isSettled && startsWithHost && !runtime.isRunning(id) && !isBusy;
+      const isDown = isSettled && wantsAutostart(record) && !runtime.isRunning(id) && !isBusy;
       return isDown ? [{ project, name, state: 'stopped' }] : [];
     });
   }

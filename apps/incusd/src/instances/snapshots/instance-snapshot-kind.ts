@@ -10,7 +10,7 @@ import {
   listInstanceSnapshots,
   renameInstanceSnapshot,
 } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
-import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
@@ -30,6 +30,7 @@ import { RunningCopies } from './running-copies.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import { Undo } from '@incus/base/undo.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
+import { instancesWithKey } from '@incus/db/repositories/instances/member-instances.js';
 import type { JournalRecord } from '../../changes/records.js';
 import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 
@@ -184,7 +185,7 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
   }
 
   schedulable(view: View, memberId: number): readonly InstanceRecord[] {
-    return listInstancesOfMember(view, memberId);
+    return instancesWithKey(view, memberId, 'snapshots.schedule');
   }
 
   isReady(instance: InstanceRecord): boolean {

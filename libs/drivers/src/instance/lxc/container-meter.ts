@@ -9,6 +9,7 @@ import { figuresOf, measuredFiles, readHostFigures } from './lxc-figures.js';
 import { cpuState, figureFiles, memoryState, networkState, processCount, startedAt } from './lxc-state.js';
 import { cgroupUsage, containerTraffic } from './lxc-usage.js';
 import { hasOtherEnd } from '../nics/nic-traffic.js';
+import { controllerDir } from '../../host/kernel/cgroup.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import type { RunningContainers } from './running-containers.js';
 import { FilesystemFigures } from './filesystem-figures.js';
@@ -44,22 +45,33 @@ export class ContainerMeter {
   /** Sends one request to the agent for each container, and reads the host's files once. */
   async measure(instances: readonly MeasuredInstance[]): Promise<ReadonlyMap<number, InstanceFigures>> {
     const { cgroups, memoryBytes, onlineCpus, bootedAtMs } = this.host();
-    const host = await readHostFigures(memoryBytes, onlineCpus.length);
+    const host = readHostFigures(memoryBytes, onlineCpus.length);
+    const files = measuredFiles(cgroups);
     const filesystems = new FilesystemFigures();
-    const measured = await Promise.all(
-      instances.map(async (instance): Promise<[number, InstanceFigures] | undefined> => {
-        const container = await this.running.find(instance.spec);
-        if (container === undefined) return undefined;
-        const paths = measuredFiles(cgroups, container.groups);
-        const look = await this.agent.look(container.record.init, [...paths.values()]);
-        if (look === undefined) return undefined;
-        const contents = new Map([...paths.keys()].map((file, index) => [file, look.files[index]?.trim()]));
-        const figures = figuresOf((file) => contents.get(file), look.interfaces, host);
-        const times = hostTimes(startedAt(container.record.init.startTicks, bootedAtMs));
-        return [instance.spec.id, { ...figures, ...times, ...(await filesystems.of(instance)) }];
-      }),
-    );
-    return new Map(measured.filter((entry) => entry !== undefined));
+    const measured = new Map<number, InstanceFigures>();
+    const measureOne = async (instance: MeasuredInstance): Promise<void> => {
+      const container = this.running.watched.get(instance.spec.key) ?? (await this.running.find(instance.spec));
+      if (container === undefined) return;
+      const { record, groups } = container;
+      const [names, paths]: [string[], string[]] = [[], []];
+      for (const { controller, file } of files) {
+        const directory = controllerDir(cgroups, groups, controller);
+        if (directory === undefined) continue;
+        names.push(file);
+        paths.push(`${directory}/${file}`);
+      }
+      const look = await this.agent.measure(record.init, paths);
+      if (look === undefined) return;
+      const figures = figuresOf(
+        (file) => (names.includes(file) ? look.files[names.indexOf(file)]?.trim() : undefined),
+        look.interfaces,
+        host,
+      );
+      const times = hostTimes(startedAt(record.init.startTicks, bootedAtMs));
+      measured.set(instance.spec.id, Object.assign(figures, times, await filesystems.of(instance)));
+    };
+    await Promise.all(instances.map(measureOne));
+    return measured;
   }
 
   async readUsage({ key, nics }: ContainerSpec): Promise<UsageReading | undefined> {

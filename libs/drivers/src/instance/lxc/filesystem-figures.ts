@@ -1,6 +1,7 @@
 import { dirname } from 'node:path';
+import { memoized } from '@incus/base/memoized.js';
 import { statfs } from '../../host/lanes/files.js';
-import { mountOf } from '../../host/lanes/mount-table.js';
+import { mountOf, mountTable } from '../../host/lanes/mount-table.js';
 import { orLate } from '../../host/lanes/unless-late.js';
 import type { InstanceFigures, MeasuredInstance } from '../capabilities/measuring.js';
 
@@ -12,7 +13,9 @@ const GONE = new Set(['ENOENT', 'ENOTDIR', 'EACCES', 'ESTALE', 'ENOTCONN']);
 
 /** One measurement of the file systems of containers. It asks once for each path, and waits for no disk that is late. */
 export class FilesystemFigures {
-  private readonly asked = new Map<string, Promise<Space>>();
+  private readonly spaceAt = memoized((path: string): Promise<Space> => orLate(path, statfs).catch(asGone));
+  private readonly mountPoints = new Set(mountTable().map(({ mountPoint }) => mountPoint));
+  private readonly mountOf = memoized(mountOf);
 
   async of({ filesystems }: Pick<MeasuredInstance, 'filesystems'>): Promise<Pick<InstanceFigures, 'filesystems' | 'silentMounts'>> {
     const found = await Promise.all(filesystems.map(({ source, mountpoint }) => this.measure(source, mountpoint)));
@@ -24,7 +27,7 @@ export class FilesystemFigures {
 
   /** The root file system counts only where it has a size of its own: otherwise its figures would be the whole pool's. */
   private async measure(source: string, mountpoint: string): Promise<Filesystem | 'late' | undefined> {
-    const mount = mountOf(source);
+    const mount = this.mountOf(this.mountPoints.has(source) ? source : dirname(source));
     // btrfs gives the figures of the whole pool for a subvolume, also for one with a quota.
     if (mountpoint === '/' && mount?.type === 'btrfs' && mount.mountPoint !== source) return undefined;
     const own = await this.spaceAt(source);
@@ -43,12 +46,6 @@ export class FilesystemFigures {
       freeBytes: own.bfree * own.bsize,
       availableBytes: own.bavail * own.bsize,
     };
-  }
-
-  private spaceAt(path: string): Promise<Space> {
-    const space = this.asked.get(path) ?? orLate(path, statfs).catch(asGone);
-    this.asked.set(path, space);
-    return space;
   }
 }
 

@@ -1,9 +1,9 @@
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
-import { controllerDir, type CgroupLayout, type ContainerGroups } from '../../host/kernel/cgroup.js';
+import { type CgroupLayout } from '../../host/kernel/cgroup.js';
 import type { InstanceFigures, NetworkFigures } from '../capabilities/measuring.js';
-import { readFile } from '../../host/lanes/files.js';
+import { readKernelFile } from '../../host/usage/usage-counters.js';
 import { type Figures, memoryState, processCount } from './lxc-state.js';
-import type { AgentInterface } from './sidecar-agent.js';
+import type { AgentCounters } from './sidecar-agent.js';
 
 /** The host's figures, which all containers of one measurement share. */
 export interface HostFigures {
@@ -13,8 +13,8 @@ export interface HostFigures {
   readonly cpus: number;
 }
 
-export async function readHostFigures(memoryBytes: number, cpus: number): Promise<HostFigures> {
-  const partitions = await readFile('/proc/partitions', 'utf8');
+export function readHostFigures(memoryBytes: number, cpus: number): HostFigures {
+  const partitions = readKernelFile('/proc/partitions') ?? '';
   const devices = new Map<string, string>();
   for (const line of partitions.split('\n')) {
     const [major, minor, , name] = line.trim().split(/\s+/);
@@ -39,20 +39,13 @@ const V2_FILES: Readonly<Record<string, readonly string[]>> = {
   pids: ['pids.current'],
 };
 
-/** Paths by file. */
-export function measuredFiles(layout: CgroupLayout, groups: ContainerGroups): ReadonlyMap<string, string> {
-  const paths = new Map<string, string>();
-  for (const [version, set] of [
-    ['v1', V1_FILES],
-    ['v2', V2_FILES],
-  ] as const) {
-    for (const [controller, files] of Object.entries(set)) {
-      const dir = controllerDir(layout, groups, controller);
-      if (dir === undefined || (layout.controllers.get(controller)?.version ?? 'v2') !== version) continue;
-      for (const file of files) paths.set(file, `${dir}/${file}`);
-    }
-  }
-  return paths;
+/** The files that this host has for each container. */
+export function measuredFiles(layout: CgroupLayout): { readonly controller: string; readonly file: string }[] {
+  return Object.entries({ v1: V1_FILES, v2: V2_FILES }).flatMap(([version, set]) =>
+    Object.entries(set)
+      .filter(([controller]) => (layout.controllers.get(controller)?.version ?? 'v2') === version)
+      .flatMap(([controller, files]) => files.map((file) => ({ controller, file }))),
+  );
 }
 
 /** Maps the lines of `memory.stat` (the hierarchical totals in cgroup 1) to the metric names of Incus. */
@@ -88,7 +81,7 @@ const [V1_MEMORY, V2_MEMORY] = [lineStarts(MEMORY_LINES), lineStarts(V2_MEMORY_L
 
 export function figuresOf(
   figures: Figures,
-  interfaces: Readonly<Record<string, AgentInterface>>,
+  interfaces: Readonly<Record<string, AgentCounters>>,
   host: HostFigures,
 ): Omit<InstanceFigures, 'filesystems'> {
   return {
@@ -136,7 +129,7 @@ function memoryBytes(figures: Figures, hostBytes: number): Record<string, number
   const { usage, total, swap_usage: swap } = memoryState(figures, hostBytes);
   // The kernel also frees cached directory entries and inodes on demand. Only cgroup 2 reports them.
   const reclaimable = (found['Cached'] ?? 0) + Number(/^slab_reclaimable (\d+)$/m.exec(text)?.[1] ?? '0');
-  return { ...found, MemTotal: total, MemAvailable: total - usage + reclaimable, MemFree: total - usage, Swap: swap };
+  return Object.assign(found, { MemTotal: total, MemAvailable: total - usage + reclaimable, MemFree: total - usage, Swap: swap });
 }
 
 /** Loop devices are skipped: their I/O goes to files on other devices. */
@@ -175,7 +168,7 @@ function disks(figures: Figures, names: ReadonlyMap<string, string>): InstanceFi
   return [...found.values()];
 }
 
-function network(device: string, { received, sent }: AgentInterface): NetworkFigures {
+function network(device: string, { received, sent }: AgentCounters): NetworkFigures {
   const [receivedBytes, receivedPackets, receivedErrors, receivedDropped] = received;
   const [sentBytes, sentPackets, sentErrors, sentDropped] = sent;
   return { device, receivedBytes, receivedPackets, receivedErrors, receivedDropped, sentBytes, sentPackets, sentErrors, sentDropped };

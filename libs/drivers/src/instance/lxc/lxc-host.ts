@@ -8,6 +8,7 @@ import { run } from '../../host/programs/process.js';
 import { readFileSync } from '../../host/lanes/blocking.js';
 import { readdir, readFile, stat } from '../../host/lanes/files.js';
 import { isLaneFault } from '../../host/lanes/lane.js';
+import { mountOf, mountTable } from '../../host/lanes/mount-table.js';
 import { SHOWN_PATHS, type Lxcfs, type LxcHost } from './lxc-config.js';
 
 /** Facts about this host that do not change while the daemon runs. */
@@ -44,8 +45,15 @@ export async function lookAtHost(): Promise<HostFacts> {
   };
 }
 
+/** Most hosts have no lxcfs, or have it at one of the places. A link may hide which. */
+function lxcfsPlaces(): readonly string[] {
+  const mounted = mountTable().filter(({ type }) => type === 'fuse.lxcfs');
+  const named = LXCFS_MOUNTS.filter((place) => mountOf(place)?.mountPoint === place);
+  return mounted.every(({ mountPoint }) => named.includes(mountPoint)) ? named : LXCFS_MOUNTS;
+}
+
 /** The first of the places where lxcfs is mounted. */
-export async function findLxcfs(mountPoints: readonly string[] = LXCFS_MOUNTS): Promise<Lxcfs | undefined> {
+export async function findLxcfs(mountPoints: readonly string[] = lxcfsPlaces()): Promise<Lxcfs | undefined> {
   for (const mountPoint of mountPoints) {
     // A best-effort probe: a dead lxcfs answers ENOTCONN, and containers start without it.
     const files = await readdir(`${mountPoint}/proc`).catch((error: unknown) => {

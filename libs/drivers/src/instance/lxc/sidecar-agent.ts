@@ -15,9 +15,11 @@ export interface AgentInterface {
   readonly addresses: readonly (readonly [family: 'inet' | 'inet6', address: string, prefix: number])[];
 }
 
+export type AgentCounters = Pick<AgentInterface, 'received' | 'sent'>;
+
 /** What the agent sees of a container at one moment. */
-export interface AgentLook {
-  readonly interfaces: Readonly<Record<string, AgentInterface>>;
+export interface AgentLook<Interface = AgentInterface> {
+  readonly interfaces: Readonly<Record<string, Interface>>;
   /** Content of the files asked for, in that order; null where there was nothing to read. */
   readonly files: readonly (string | null)[];
 }
@@ -79,17 +81,26 @@ export class SidecarAgent {
    * @returns undefined when the process or the agent is gone.
    */
   look(process: ProcessIdentity, files: readonly string[]): Promise<AgentLook | undefined> {
+    return this.ask('look', process, files);
+  }
+
+  /** As {@link look}, with only the counters of interfaces. For those the agent need not enter the container's network. */
+  measure(process: ProcessIdentity, files: readonly string[]): Promise<AgentLook<AgentCounters> | undefined> {
+    return this.ask('measure', process, files);
+  }
+
+  private ask<Answer>(order: 'look' | 'measure', process: ProcessIdentity, files: readonly string[]): Promise<Answer | undefined> {
     return new Promise((resolve, reject) => {
       if (this.running === undefined) return resolve(undefined);
       const id = ++this.lastId;
       this.questions.set(id, (answer) => {
         try {
-          resolve(answer === undefined || answer === '' ? undefined : (JSON.parse(answer) as AgentLook));
+          resolve(answer === undefined || answer === '' ? undefined : (JSON.parse(answer) as Answer));
         } catch (error) {
           reject(error as Error);
         }
       });
-      this.tell(['look', id, process.pid, process.startTicks, ...files].join(' '));
+      this.tell(`${order} ${id} ${process.pid} ${process.startTicks} ${files.join(' ')}`);
     });
   }
 

@@ -57,6 +57,7 @@ import { QemuRuntime } from './lifecycle/qemu-runtime.js';
 import { recoverVm } from './lifecycle/recover.js';
 import { whileSavable } from './lifecycle/savable.js';
 import { updateVm } from './lifecycle/update.js';
+import { GuestFigures } from './process/guest-figures.js';
 
 /** The first press of the power button only wakes the screen of an idle Windows. */
 const SECOND_PRESS_MS = 500;
@@ -86,6 +87,7 @@ export class QemuDriver
   readonly diskViews: DiskViewAccess;
   private readonly runtime: QemuRuntime;
   private readonly guestMemory = new WeakMap<RunningVm, GuestMemory>();
+  private readonly guestFigures = new GuestFigures();
 
   /**
    * @param agents Undefined: guests are reached by their consoles and networks only.
@@ -329,7 +331,7 @@ export class QemuDriver
     const vm = await this.runtime.vms.require(spec);
     const asksAgent = isTrueOrEmpty(spec.config['security.agent.metrics']) && (await this.runtime.links.isUp(vm, spec));
     // Best effort: without an answer from the guest, the host's figures are used.
-    const told = asksAgent ? await this.runtime.agents?.figures(spec).catch(() => undefined) : undefined;
+    const told = asksAgent ? await this.guestFigures.of(vm, async () => this.runtime.agents?.figures(spec)) : undefined;
     return told ?? hostFigures(vm.monitor, await this.seen(vm, spec, handle));
   }
 
