@@ -24,6 +24,7 @@ enum {
 	ACCESS, STAT, LSTAT, STATFS, READLINK, REALPATH, SCANDIR, READ_FILE, OPEN, PROBE, PROBE_DISK,
 	MKDIR, MKDIR_PARENTS, MKDTEMP, RMDIR, CHMOD, CHOWN, LCHOWN, UTIME, SYMLINK, LINK,
 	RENAME, UNLINK, REMOVE_TREE, TRUNCATE, WRITE_FILE, COPY_FILE, SYNC_PATH, MOUNT, UMOUNT,
+	READ_PLAIN, OVERWRITE_PLAIN, SNAPSHOT,
 	READ, WRITE, FSTAT, FCHMOD, FCHOWN, GETDENTS, LSEEK, FTRUNCATE, FALLOCATE, IOCTL, FSYNC, FDATASYNC, CLOSE,
 };
 
@@ -158,7 +159,7 @@ int64_t lane_execute(struct lane_call *call, struct lane_output *output)
 	case REALPATH:
 		return put_text(output, realpath(path, text));
 	case SCANDIR:
-		return lane_list(path, output);
+		return lane_list(path, first != 0, output);
 	case READ_FILE:
 		return lane_read_file(path, (int)first, output);
 	case OPEN:
@@ -208,6 +209,12 @@ int64_t lane_execute(struct lane_call *call, struct lane_output *output)
 		return mount(other, path, other + strlen(other) + 1, (unsigned long)first, "");
 	case UMOUNT:
 		return umount2(path, (int)first);
+	case READ_PLAIN:
+		return lane_read_plain(path, (size_t)first, second, output);
+	case OVERWRITE_PLAIN:
+		return lane_overwrite_plain(call, (size_t)first);
+	case SNAPSHOT:
+		return lane_snapshot(path, other);
 	}
 	return on_descriptor(call, output);
 }

@@ -45,7 +45,7 @@ char *lane_reserve(struct lane_output *output, size_t size)
 }
 
 /* Keeps the first error. NFS reports failed writes only at the close. */
-static int close_after(int fd, ssize_t result)
+int lane_close_after(int fd, ssize_t result)
 {
 	int error = errno;
 
@@ -67,7 +67,7 @@ int lane_read_file(const char *path, int flags, struct lane_output *output)
 		ssize_t count = target == NULL ? -1 : read(fd, target, CHUNK_BYTES);
 
 		if (count <= 0)
-			return close_after(fd, count);
+			return lane_close_after(fd, count);
 		output->size += (size_t)count;
 	}
 }
@@ -79,15 +79,15 @@ int lane_write_file(const struct lane_call *call, int flags, mode_t mode, bool f
 	if (fd < 0)
 		return -1;
 	if (write_all(fd, call->data, call->data_size) < 0)
-		return close_after(fd, -1);
-	return close_after(fd, flush ? fsync(fd) : 0);
+		return lane_close_after(fd, -1);
+	return lane_close_after(fd, flush ? fsync(fd) : 0);
 }
 
 int lane_sync_path(const char *path)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
 
-	return fd < 0 ? -1 : close_after(fd, fsync(fd));
+	return fd < 0 ? -1 : lane_close_after(fd, fsync(fd));
 }
 
 static bool is_dots(const char *name)
@@ -132,11 +132,24 @@ static int all_entries(int directory, struct lane_output *output)
 	return result;
 }
 
-int lane_list(const char *path, struct lane_output *output)
+static int few_entries(int directory, struct lane_output *output)
+{
+	int result;
+
+	while ((result = lane_next_entries(directory, output)) > 0) {
+		if (output->size > CHUNK_BYTES) {
+			errno = EFBIG;
+			return -1;
+		}
+	}
+	return result;
+}
+
+int lane_list(const char *path, bool only_few, struct lane_output *output)
 {
 	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-	return fd < 0 ? -1 : close_after(fd, all_entries(fd, output));
+	return fd < 0 ? -1 : lane_close_after(fd, only_few ? few_entries(fd, output) : all_entries(fd, output));
 }
 
 static ssize_t make_if_missing(const char *path, mode_t mode)
@@ -200,7 +213,7 @@ int lane_remove_tree(int parent, const char *name, int depth)
 		return -1;
 	}
 	fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	if (fd < 0 || close_after(fd, remove_entries(fd, depth + 1)) < 0)
+	if (fd < 0 || lane_close_after(fd, remove_entries(fd, depth + 1)) < 0)
 		return -1;
 	return unlinkat(parent, name, AT_REMOVEDIR);
 }
@@ -244,16 +257,16 @@ int lane_copy_file(const char *from, const char *to, bool exclusive)
 	if (source < 0)
 		return -1;
 	if (fstat(source, &found) < 0)
-		return close_after(source, -1);
+		return lane_close_after(source, -1);
 	target = open(to, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOCTTY | (exclusive ? O_EXCL : 0), found.st_mode & 07777);
 	if (target < 0)
-		return close_after(source, -1);
-	if (close_after(target, overwrite(source, &found, target)) == 0)
+		return lane_close_after(source, -1);
+	if (lane_close_after(target, overwrite(source, &found, target)) == 0)
 		return close(source);
 	error = errno;
 	unlink(to);
 	errno = error;
-	return close_after(source, -1);
+	return lane_close_after(source, -1);
 }
 
 void lane_probe_directory(const char *path)
@@ -283,5 +296,5 @@ void lane_probe_disk(const char *path)
 		return;
 	fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	if (fd >= 0)
-		close_after(fd, read(fd, block, sizeof(block)));
+		lane_close_after(fd, read(fd, block, sizeof(block)));
 }

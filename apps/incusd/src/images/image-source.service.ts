@@ -118,8 +118,8 @@ export class ImageSourceService implements ImageSource {
     await this.store.transaction((tx) => touchImage(tx, project, fingerprint, usedAt));
   }
 
-  ensureLocal(image: SourceImage): Promise<ImageFiles> {
-    return this.fetcher.ensure(image.fingerprint);
+  async ensureLocal(image: SourceImage): Promise<ImageFiles> {
+    return image.files ?? this.fetcher.ensure(image.fingerprint);
   }
 
   /** Alone, a member has the files of every image, or somebody took them away. */

@@ -4,14 +4,20 @@ import { LATER, SUPPORTED } from './incus-extensions.js';
 import { OWN } from './own-extensions.js';
 
 /** In the contract's order. @param gate Leaves out what a member of the previous release would get wrong. */
-export const supportedExtensions = (gate?: Pick<VersionGate, 'has'>): readonly string[] =>
-  (gate?.has('backupExtensions') === false ? LIST.filter((name) => !OF_BACKUPS.includes(name)) : LIST)
-    .filter((name) => name !== 'cluster_internal_custom_volume_copy' || gate?.has('memberVolumeCopies') !== false)
-    .filter((name) => !name.startsWith('storage_bucket') || gate?.has('storageBuckets') !== false)
-    .filter((name) => !OF_WHOLE_CHANGES.includes(name) || gate?.has('wholeChanges') !== false)
-    .filter((name) => name !== 'x_manage_firewalls' || gate?.has('manageFirewalls') !== false)
-    .filter((name) => name !== 'x_stacks' || gate?.has('stacks') !== false)
-    .filter((name) => name !== 'x_backup_sets' || gate?.has('backupSets') !== false);
+export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly string[] {
+  const unless = (feature: Parameters<VersionGate['has']>[0], names: readonly string[]): readonly string[] =>
+    gate?.has(feature) === false ? names : [];
+  const hidden = new Set([
+    ...unless('backupExtensions', OF_BACKUPS),
+    ...unless('memberVolumeCopies', ['cluster_internal_custom_volume_copy']),
+    ...unless('storageBuckets', OF_BUCKETS),
+    ...unless('wholeChanges', OF_WHOLE_CHANGES),
+    ...unless('manageFirewalls', ['x_manage_firewalls']),
+    ...unless('stacks', ['x_stacks']),
+    ...unless('backupSets', ['x_backup_sets']),
+  ]);
+  return hidden.size === 0 ? LIST : LIST.filter((name) => !hidden.has(name));
+}
 
 const OF_WHOLE_CHANGES: readonly string[] = [
   'x_refresh_config',
@@ -24,3 +30,5 @@ const OF_WHOLE_CHANGES: readonly string[] = [
 const OF_BACKUPS: readonly string[] = ['backup_s3_upload', 'snapshot_manual_expiry', 'backup_override_config', 'direct_backup'];
 
 const LIST: readonly string[] = [...API_EXTENSIONS.filter((name) => SUPPORTED.has(name)), ...LATER, ...OWN];
+
+const OF_BUCKETS = LIST.filter((name) => name.startsWith('storage_bucket'));

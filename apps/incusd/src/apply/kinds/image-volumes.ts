@@ -89,7 +89,7 @@ export class ImageVolumes {
     if (pulled === undefined && stored?.config[APPLY_KEYS.image] === image) return pathsIn(stored.config[IMAGE_VOLUMES_KEY]);
     const known =
       pulled ?? (source !== null && isRemote(source) ? await this.images.cached({ ...caller, project }, source, 'container') : undefined);
-    const keys = known && (await ociImageKeys(known, known.files ?? (await this.images.ensureLocal(known))));
+    const keys = known && (await ociImageKeys(known, await this.images.ensureLocal(known)));
     return pathsIn(keys?.[IMAGE_VOLUMES_KEY]);
   }
 }

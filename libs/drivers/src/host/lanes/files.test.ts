@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
+import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { dataRanges } from '../files/data-ranges.js';
 import { findSidecar } from '../programs/sidecar-path.js';
@@ -14,6 +15,7 @@ import { lanes } from './lanes.js';
 import { moveEntries } from './move-entries.js';
 import { change, runStep, tolerating } from './steps.js';
 import { createReadStream, createWriteStream } from './streams.js';
+import { overwritePlainFile, readPlainFile } from './plain-files.js';
 
 let root: string;
 let pool: string;
@@ -73,7 +75,14 @@ test.each([1, 2, 3])('random calls have the results and errors of node:fs (seed 
 
 test('a status has the numbers and times of node:fs', async () => {
   await files.utimes(pool, 1_700_000_000.5, new Date(-1500));
-  const fields = (found: files.Stats | files.BigIntStats) => [found.dev, found.ino, found.blocks, found.atime, found.mtimeMs, found.ctimeMs];
+  const fields = (found: files.Stats | files.BigIntStats) => [
+    found.dev,
+    found.ino,
+    found.blocks,
+    found.atime,
+    found.mtimeMs,
+    found.ctimeMs,
+  ];
   expect(fields(await files.stat(pool))).toEqual(fields(await fs.stat(pool)));
   expect((await files.stat(pool, { bigint: true })).ctimeNs).toBe((await fs.stat(pool, { bigint: true })).ctimeNs);
   expect((await files.statfs(pool)).blocks).toBe((await fs.statfs(pool)).blocks);
@@ -124,4 +133,28 @@ test('a helper that was killed is replaced, and its files stay closed', async ()
   expect(await directory.stat().catch(isLaneFault)).toBe(true);
   expect(await files.isPresent(pool)).toBe(true);
   expect(await directory.close().catch(isLaneFault)).toBe(true);
+});
+
+test('only a plain file below the root is read or overwritten in one call', async () => {
+  const tree = join(pool, 'trée');
+  await fs.mkdir(join(tree, 'etc'), { recursive: true });
+  for (const path of ['etc/name', '../outside']) await fs.writeFile(join(tree, path), 'before');
+  await fs.symlink(join(pool, 'outside'), join(tree, 'link'));
+  await fs.symlink('..', join(tree, 'up'));
+  execFileSync('mkfifo', [join(tree, 'pipe')]);
+  for (const path of ['link', 'up/outside', '../outside', 'pipe', 'etc', 'missing', ''])
+    expect([await readPlainFile(tree, path, 100), await overwritePlainFile(tree, path, 'new')]).toEqual([undefined, false]);
+  expect(await overwritePlainFile(join(tree, 'up'), 'outside', 'new')).toBe(false);
+  expect(await fs.readFile(join(pool, 'outside'), 'utf8')).toBe('before');
+  expect(await overwritePlainFile(tree, '/etc/name', 'new')).toBe(true);
+  expect([String(await readPlainFile(tree, '/etc/name', 3)), await readPlainFile(tree, '/etc/name', 2)]).toEqual(['new', undefined]);
+});
+
+test.each([3, 300])('a directory with %i long names is listed whole', async (count) => {
+  const directory = await fs.mkdtemp(join(pool, 'listed'));
+  const names = Array.from({ length: count }, (_, index) => String(index).padStart(250, '0'));
+  await runStep(...names.map((name) => change.writeFile(join(directory, name), '')));
+  const found: string[] = [];
+  for await (const { name } of await files.opendir(directory)) found.push(name);
+  expect(found.sort()).toEqual(names);
 });

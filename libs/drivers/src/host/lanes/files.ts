@@ -138,9 +138,12 @@ export async function readdir(path: string, options?: ListOptions): Promise<stri
 export async function opendir(
   path: string,
   options: { readonly encoding?: BufferEncoding; readonly bufferSize?: number } = {},
-): Promise<AsyncIterable<Dirent>> {
+): Promise<AsyncIterable<Dirent> | Dirent[]> {
   const lane = await lanes.of(path);
   if (lane === undefined) return fs.opendir(path, options);
+  // A small directory takes one call instead of four.
+  const few = await lane.run([{ kind: 'scandir', path, numbers: [1], tolerated: 'EFBIG' }]);
+  if (few.value >= 0) return decodeEntries(few.output, path, options.encoding);
   return entriesOf(await LaneFile.open(lane, path, constants.O_RDONLY | constants.O_DIRECTORY), path, options.encoding);
 }
 

@@ -201,6 +201,7 @@ export class Lanes {
   }
 
   private async targetOf(path: string, lane: Lane): Promise<string> {
+    for (const real of this.layout?.real.values() ?? []) if (isBelow(real, path)) return '';
     if (performance.now() - this.linksSinceMs > LINK_CACHE_MS) {
       this.links.clear();
       this.linksSinceMs = performance.now();

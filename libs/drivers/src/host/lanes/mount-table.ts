@@ -71,7 +71,15 @@ function current(): Table {
   return known;
 }
 
-export const readMountTable = (): MountEntry[] => parseMountinfo(readFileSync(MOUNTINFO, 'latin1'));
+/** Each start of a container changes the table twice, and a host with ZFS has a line for each volume. */
+let byLine = new Map<string, readonly MountEntry[]>();
+
+export function readMountTable(): MountEntry[] {
+  const lines = readFileSync(MOUNTINFO, 'latin1').split('\n');
+  // The copy keeps an entry from holding the whole text in memory.
+  byLine = new Map(lines.map((line) => [line, byLine.get(line) ?? parseMountinfo(Buffer.from(line, 'latin1').toString('latin1'))]));
+  return [...byLine.values()].flat();
+}
 
 export const mountTable = (): readonly MountEntry[] => current().entries;
 

@@ -15,6 +15,7 @@ import {
   unlink,
 } from '../../host/lanes/files.js';
 import { isLaneFault } from '../../host/lanes/lane.js';
+import { overwritePlainFile, readPlainFile } from '../../host/lanes/plain-files.js';
 
 /** The same number on every architecture we run on; Node has no name for it. */
 const O_PATH = 0o10000000;
@@ -70,6 +71,16 @@ export class ConfinedTree {
     } finally {
       await tree.close();
     }
+  }
+
+  /** As {@link readFile} in a tree of its own. It mostly takes one call. */
+  static async readOne(root: string, path: string, bytesMax: number): Promise<Buffer | undefined> {
+    return (await readPlainFile(root, path, bytesMax)) ?? ConfinedTree.use(root, (tree) => tree.readFile(path, bytesMax));
+  }
+
+  /** As {@link writeFile} in a tree of its own. It mostly takes one call. */
+  static async writeOne(root: string, path: string, content: string, created: NewFile): Promise<void> {
+    if (!(await overwritePlainFile(root, path, content))) await ConfinedTree.use(root, (tree) => tree.writeFile(path, content, created));
   }
 
   async close(): Promise<void> {

@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path';
 import { parseFileMode } from '@incus/api/values/file-mode.js';
 import type { ImageMetadataTemplate } from '@incus/api/images/image-metadata.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
-import { readDocument } from '../../documents/read-document.js';
+import { readDocument, SHORT_DOCUMENT_MAX } from '../../documents/read-document.js';
 import { ConfinedTree, type NewFile } from '../archive/confined-tree.js';
 import { mkdir, rm, writeFile } from '../../host/lanes/files.js';
 import { renderTemplate } from './template.js';
@@ -37,13 +37,11 @@ const TEMPLATE_BYTES_MAX = 1024 * 1024;
 export async function applyTemplates(volumePath: string, triggers: readonly TemplateTrigger[], subject: TemplateSubject): Promise<void> {
   const templates = await templatesOf(volumePath);
   const due = triggers.flatMap((trigger) => dueTemplates(templates, [trigger]));
-  if (due.length === 0) return;
-  await ConfinedTree.use(join(volumePath, 'rootfs'), (rootfs) =>
-    forEachTemplate(volumePath, due, async (one, sources) => {
-      if (one.template.create_only && (await rootfs.stat(one.path)) !== undefined) return;
-      await rootfs.writeFile(one.path, await render(sources, one, subject), newFileOf(one));
-    }),
-  );
+  const rootfs = join(volumePath, 'rootfs');
+  await forEachTemplate(due, async (one) => {
+    if (one.template.create_only && (await ConfinedTree.use(rootfs, (tree) => tree.stat(one.path))) !== undefined) return;
+    await ConfinedTree.writeOne(rootfs, one.path, await render(volumePath, one, subject), newFileOf(one));
+  });
 }
 
 /** Where the agent of a VM looks for rendered templates, below the volume. */
@@ -63,10 +61,10 @@ export async function renderForAgent(volumePath: string, triggers: readonly Temp
   await mkdir(folder, { mode: 0o700 });
   // By number: one template may serve several paths, each with its own result.
   const templates = new Map<string, object>();
-  await forEachTemplate(volumePath, due, async (one, sources) => {
+  await forEachTemplate(due, async (one) => {
     const { uid, gid, mode } = newFileOf(one);
     const template = String(templates.size);
-    await writeFile(join(folder, `${template}.out`), await render(sources, one, subject), { mode: 0o400 });
+    await writeFile(join(folder, `${template}.out`), await render(volumePath, one, subject), { mode: 0o400 });
     const octal = `0${mode.toString(8).padStart(3, '0')}`;
     templates.set(one.path, { template, create_only: one.template.create_only, uid: String(uid), gid: String(gid), mode: octal });
   });
@@ -82,9 +80,16 @@ interface DueTemplate {
 
 type Templates = Readonly<Record<string, ImageMetadataTemplate | null>>;
 
+/** Instances that start together mostly have the same image. */
+let lastParsed: { readonly file: Buffer; readonly templates: Templates } | undefined;
+
 async function templatesOf(volumePath: string): Promise<Templates> {
-  const file = await ConfinedTree.use(volumePath, (volume) => volume.readFile('metadata.yaml', METADATA_BYTES_MAX));
-  return file === undefined ? {} : (await readDocument('imageMetadata', file)).templates;
+  const file = await ConfinedTree.readOne(volumePath, 'metadata.yaml', METADATA_BYTES_MAX);
+  if (file === undefined) return {};
+  if (lastParsed?.file.equals(file) === true) return lastParsed.templates;
+  const { templates } = await readDocument('imageMetadata', file);
+  if (file.length <= SHORT_DOCUMENT_MAX) lastParsed = { file, templates };
+  return templates;
 }
 
 /** Each with the last of the triggers that it is for. */
@@ -96,22 +101,16 @@ function dueTemplates(templates: Templates, triggers: readonly TemplateTrigger[]
 }
 
 /** @throws Fault naming the template that failed */
-function forEachTemplate(
-  volumePath: string,
-  due: readonly DueTemplate[],
-  work: (one: DueTemplate, sources: ConfinedTree) => Promise<void>,
-): Promise<void> {
-  return ConfinedTree.use(join(volumePath, 'templates'), async (sources) => {
-    for (const one of due) {
-      await work(one, sources).catch((error: unknown) => {
-        throw faultFrom(`Failed to apply template ${JSON.stringify(one.path)}`, error);
-      });
-    }
-  });
+async function forEachTemplate(due: readonly DueTemplate[], work: (one: DueTemplate) => Promise<void>): Promise<void> {
+  for (const one of due) {
+    await work(one).catch((error: unknown) => {
+      throw faultFrom(`Failed to apply template ${JSON.stringify(one.path)}`, error);
+    });
+  }
 }
 
-async function render(sources: ConfinedTree, due: DueTemplate, subject: TemplateSubject): Promise<string> {
-  const source = await sources.readFile(due.template.template, TEMPLATE_BYTES_MAX);
+async function render(volumePath: string, due: DueTemplate, subject: TemplateSubject): Promise<string> {
+  const source = await ConfinedTree.readOne(join(volumePath, 'templates'), due.template.template, TEMPLATE_BYTES_MAX);
   if (source === undefined) throw invalid('Failed to read template file');
   return renderTemplate(source.toString('utf8'), variablesFor(due, subject));
 }

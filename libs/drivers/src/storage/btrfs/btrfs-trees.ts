@@ -7,6 +7,7 @@ import type { ForeignObject, Trees } from '../trees/trees.js';
 import { sourcePath, stagingPath, TRASH } from '../layout/volume-layout.js';
 import { foreignSubvolume, foreignSubvolumes } from './foreign-subvolumes.js';
 import {
+  cloneSubvolume,
   copySubvolume,
   createSubvolume,
   hasNested,
@@ -60,7 +61,7 @@ export class BtrfsTrees implements Trees {
 
   /** A clone of an unpacked image: nothing is nested in one. */
   async cloneImage(image: string, path: string): Promise<void> {
-    await snapshotSubvolume(image, path);
+    await cloneSubvolume(image, path);
   }
 
   async move(from: string, to: string, newVolume?: VolumeSpec): Promise<void> {

@@ -7,6 +7,8 @@ import { run, runOk } from '../programs/programs.js';
 import { removeTree } from '../trees/tree-removal.js';
 import { lstat, readdir, rename, rmdir } from '../../host/lanes/files.js';
 import { matching } from '../trees/matching.js';
+import { lanes } from '../../host/lanes/lanes.js';
+import { isLaneFault } from '../../host/lanes/lane.js';
 
 /** Number of the inode that the root directory of every subvolume has (BTRFS_FIRST_FREE_OBJECTID). */
 const ROOT_INODE = 256;
@@ -44,6 +46,16 @@ export async function createSubvolume(path: string): Promise<void> {
 /** One subvolume, without those inside of it: in their place are empty directories. */
 export async function snapshotSubvolume(source: string, target: string, options: { readonly readonly?: boolean } = {}): Promise<void> {
   await runOk(['btrfs', 'subvolume', 'snapshot', ...(options.readonly === true ? ['-r'] : []), source, target]);
+}
+
+/** As {@link snapshotSubvolume}. It starts the program only after a failure, to try again and to say what is wrong. */
+export async function cloneSubvolume(source: string, target: string): Promise<void> {
+  const lane = await lanes.of(target, 'entry');
+  if (lane === undefined) return snapshotSubvolume(source, target);
+  await lane.run([{ kind: 'snapshot', path: source, data: target }]).catch((error: NodeJS.ErrnoException) => {
+    if (isLaneFault(error) || error.code === 'EEXIST') throw error;
+    return snapshotSubvolume(source, target);
+  });
 }
 
 /** Whether other subvolumes are right inside of this one. */
