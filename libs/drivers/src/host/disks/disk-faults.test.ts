@@ -99,7 +99,7 @@ test('a disk that hangs hides neither the others nor its own earlier fault', asy
   const disks = new DiskProbes('smart');
   const failing = { smart_status: { passed: false } };
   await check({ sda: failing }, disks);
-  let giveUp = (_: Error): void => undefined;
+  let giveUp: (error: Error) => void = () => undefined;
   const checked = check({ sda: new Promise((_, reject) => (giveUp = reject)), sdb: failing }, disks);
   await until(() => disks.faults.length === 2, 20_000, 'the fault of the second disk');
   giveUp(new Error('no answer'));

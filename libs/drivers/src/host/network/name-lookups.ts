@@ -1,6 +1,7 @@
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns';
 import { isIP } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
+import { callbackify } from 'node:util';
 import { ifInstalled } from '../files/if-present.js';
 import { run } from '../programs/process.js';
 import { SharedCalls } from '../programs/shared-calls.js';
@@ -44,7 +45,11 @@ export class NameLookups {
     const lookup = (host: string, ...rest: [Done] | [LookupOptions | number | undefined, Done]): void => {
       const [given = {}, done] = rest.length === 1 ? [undefined, rest[0]] : rest;
       const options = typeof given === 'number' ? { family: given } : given;
-      this.addressesOf(host, options).then((all) => (options.all ? done(null, all) : done(null, all[0].address, all[0].family)), done);
+      callbackify(() => this.addressesOf(host, options))((error: Error | null, all) => {
+        if (error !== null) done(error);
+        else if (options.all) done(null, all);
+        else done(null, all[0].address, all[0].family);
+      });
     };
     Object.assign(dns, { lookup });
   }
