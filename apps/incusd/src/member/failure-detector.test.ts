@@ -178,3 +178,13 @@ test('a request outlasts a short stall of its member, and a session outlasts a l
   expect(request.failure).toBe('its system disk does not answer');
   expect(session.failure).toBeUndefined();
 });
+
+test('a leader does not count the stall of a member while its own disk is stalled', () => {
+  const own = { id: 'self', reachable: true, isStalled: true };
+  const status = { self: 'self', role: 'leader', members: [own, { ...own, id: 'other' }] };
+  const detector = new FailureDetector(() => status as unknown as LogStatus);
+  detector.round(60_000);
+  own.isStalled = false;
+  detector.round(250);
+  expect(detector.stalledWhileLeadingMs('other')).toBe(250);
+});

@@ -84,6 +84,7 @@ export class FailureDetector {
   private readonly waits = new Map<LogMemberId, Set<Wait>>();
   private readonly paused = new Map<LogMemberId, Pause>();
   private leadingMs = 0;
+  private healthyLeadingMs = 0;
   private endRounds = (): void => undefined;
 
   /**
@@ -114,6 +115,7 @@ export class FailureDetector {
     const status = this.status();
     const { role, members } = status;
     this.leadingMs = role === 'leader' ? this.leadingMs + passedMs : 0;
+    this.healthyLeadingMs = role === 'leader' && !isStalled(status, status.self) ? this.healthyLeadingMs + passedMs : 0;
     for (const { id, reachable, note } of members) {
       if (isStalled(status, id)) this.stalled.set(id, (this.stalled.get(id) ?? 0) + passedMs);
       else this.stalled.delete(id);
@@ -147,8 +149,9 @@ export class FailureDetector {
     return this.stalled.has(member) && this.isStalled(member) ? (this.stalled.get(member) ?? 0) : 0;
   }
 
+  /** Only while this member leads with a disk that answers: before that, the stalled one could not ask it for a lease. */
   stalledWhileLeadingMs(member: LogMemberId): number {
-    return Math.min(this.stalledMs(member), this.leadingMs);
+    return Math.min(this.stalledMs(member), this.healthyLeadingMs);
   }
 
   /** What the member last said about itself. */

@@ -2,6 +2,7 @@ import { uptime } from 'node:os';
 import { type AbortSignalLike, CLOCK_TOLERANCE_MS, type Clock, type ConfirmedMs } from '@incus/base/clock.js';
 import { conflict } from '@incus/base/fault.js';
 import { bootId } from '@incus/drivers/host/kernel/boot.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { clock } from '../clock.js';
 import type { Log } from '../log.js';
 import { Loop } from '../loop.js';
@@ -143,6 +144,8 @@ export class TrustedClock implements Clock {
     const jumpMs = this.jump();
     if (jumpMs !== 0 && !this.wasDistrusted) log.warn({ jumpMs }, 'the system time has jumped; nothing expires by it');
     this.wasDistrusted = jumpMs !== 0;
+    // A frozen disk would block this thread in the write.
+    await lanes.ofSystem()?.probe();
     this.record();
   }
 

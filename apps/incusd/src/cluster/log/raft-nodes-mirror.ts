@@ -2,6 +2,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { type LocalStore, RAFT_ROLES, type RaftNode, type RaftRole } from '@incus/db/local/local-store.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { isStalled } from '@incus/db/store/proposals.js';
 import type { Log } from '../../log.js';
 import type { ThisMember } from '../../member/this-member.js';
 import { everyRound } from '../../member/rounds.js';
@@ -42,7 +43,8 @@ export class RaftNodesMirror {
     try {
       const nodes = this.thisMember.isClustered ? this.nodes() : [];
       const text = JSON.stringify(nodes);
-      if (text === this.written) return;
+      // A stalled member loses its vote, and the write would block this thread.
+      if (text === this.written || isStalled(this.store.log.status(), this.thisMember.logId)) return;
       this.local.replaceRaftNodes(nodes);
       this.written = text;
       this.failure = '';

@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
-import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
+import type { LogMemberStatus, LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { healthOf } from './member-health.js';
 import { logAddressFor } from '../log/member-log.js';
+import { noteOf } from '../../member/presence.js';
 
 const status = (reachable: boolean): LogStatus => ({
   self: 'a',
@@ -82,4 +83,21 @@ test.each([
 
 test('an address without a port is refused', () => {
   expect(() => logAddressFor('10.0.0.1')).toThrow('Invalid address');
+});
+
+test('stalled disks are named, and only the system disk makes a member offline', () => {
+  const health = (said: Partial<LogMemberStatus>, stalledMs: number) => {
+    const members = status(true).members.map((member) => ({ ...member, ...said }));
+    return healthOf(node(), { ...observed(true), status: { ...status(true), members }, stalledMs }, 20_000);
+  };
+  const note = noteOf('serving', [
+    { kind: 'pool', name: 'slow' },
+    { kind: 'mount', name: '/nas' },
+  ]);
+  expect(health({ note }, 0)).toMatchObject({
+    status: 'Online',
+    message: 'Storage pool "slow" does not answer. The file system at "/nas" does not answer',
+  });
+  expect(health({ isStalled: true }, 1_000).status).toBe('Online');
+  expect(health({ isStalled: true }, 20_000)).toMatchObject({ status: 'Offline', message: 'The system disk does not answer' });
 });

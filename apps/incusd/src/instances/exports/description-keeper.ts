@@ -175,6 +175,8 @@ export class DescriptionKeeper {
     const begunMs = performance.now();
     await Promise.all(ids.map((id) => this.writeLocked(id)));
     this.lastMs = performance.now() - begunMs;
+    // A frozen disk would block this thread in the write.
+    await lanes.ofSystem()?.probe();
     if (this.isAllWritten) this.recordRevision(upTo);
   }
 

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import type { ConfirmedMs } from '@incus/base/clock.js';
 import { appendFileSync, existsSync, mkdirSync, readdirSync } from '@incus/drivers/host/lanes/blocking.js';
 import { readdir, readFile, rm, stat } from '@incus/drivers/host/lanes/files.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { clock } from '../../clock.js';
 import type { Log } from '../../log.js';
 
@@ -59,7 +60,10 @@ export class HistoryFiles {
   /** Never throws: a line that cannot be written is tried again with the next one. */
   append(line: string): void {
     if (this.unwritten.push(line) > UNWRITTEN_MAX) this.unwritten.shift();
-    this.flush();
+    const lane = lanes.ofSystem();
+    // A stalled disk would block this thread in the write.
+    if (lane === undefined || lane.state === 'answering') this.flush();
+    else void lane.probe().then(() => this.flush());
   }
 
   /** Makes a last attempt to write, and waits for deletions. */
