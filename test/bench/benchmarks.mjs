@@ -18,6 +18,7 @@ export const BENCHMARKS = /** @type {const} */ ([
   },
   { name: 'machines', script: 'bench:machines', measures: 'starts, commands and live migration of VMs, beside bare QEMU' },
   { name: 'cluster', script: 'bench:cluster', measures: 'clusters, beside stock ones' },
+  { name: 'slow-syncs', script: 'bench:slow-syncs', measures: 'requests and fencing in a cluster whose disks are slow and stall' },
   { name: 'mesh', script: 'bench:mesh', measures: 'mesh networks, beside plain VXLAN and a bridge' },
   { name: 'ovn', script: 'bench:ovn', measures: 'changes of an OVN network with 1,000 NICs' },
   { name: 'lists', script: 'bench:lists', measures: 'requests with lists as long as the [limits](limits.md) allow' },
