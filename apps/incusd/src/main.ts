@@ -29,7 +29,7 @@ import { refuseGivenUpLog, renewLog } from './cluster/recovery/renewed-log.js';
 import { RolesReconciler } from './cluster/log/roles.reconciler.js';
 import { DiskReserve } from './member/disk-reserve.js';
 import { ThisMember } from './member/this-member.js';
-import { createStateTree } from './config/state-tree.js';
+import { createOtherDirectories, createSystemDirectories } from './config/state-tree.js';
 import { EarlyAnswers } from './http/early-answers.js';
 import { listenUnix, refuseSecondDaemon } from './http/listeners.js';
 import { Lifecycle } from './lifecycle.js';
@@ -53,6 +53,7 @@ import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { OwnPresence } from './member/own-presence.js';
 import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
 import { userNames } from '@incus/drivers/host/sockets/user-names.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { ProcessOutput } from './process-output.js';
 
 /** Whatever still runs at a stop gets this long to finish. */
@@ -125,9 +126,13 @@ async function runDaemon(given: Flags): Promise<void> {
   // Where systemd listens itself, the lock of the database keeps a second daemon out.
   if (settings.handedSocket === undefined) await refuseSecondDaemon(settings.paths.socket);
   refuseForeignState(settings.paths.dir);
-  await createStateTree(settings.paths);
+  await createSystemDirectories(settings.paths);
   await openMemberFormats(settings.paths, log);
   await openLanes(settings);
+  await createOtherDirectories(settings.paths).catch((error: unknown) => {
+    if (!isLaneFault(error)) throw error;
+    log.warn({ err: error }, 'starting although a directory of the daemon does not answer');
+  });
   if (!settings.fake) await openBroker(settings, log);
   void userNames.learn(process.geteuid?.() ?? 0);
   const { paths } = settings;

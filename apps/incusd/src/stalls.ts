@@ -35,25 +35,32 @@ export const stallOf = (disks: readonly Disk[]): Fault | undefined => silentLane
 /** Names one of the disks whose lane refuses calls. */
 export const refusalOf = (disks: readonly Disk[]): Fault | undefined => silentLanes(disks).find(({ isClosed }) => isClosed)?.fault;
 
-/** Calls `listener` if one of the disks is stalled, now or later. @returns A function that ends this */
-export function onStall(disks: readonly Disk[], listener: (stall: Fault) => void): () => void {
+function onFault(find: () => Fault | undefined, listener: (fault: Fault) => void): () => void {
   const check = (): void => {
-    const stall = stallOf(disks);
-    if (stall !== undefined) listener(stall);
+    const fault = find();
+    if (fault !== undefined) listener(fault);
   };
   check();
   return lanes.watch(check);
 }
 
-/** Stops waiting for work whose disk is stalled. The work itself continues, with its locks. @throws Fault `unavailable` then */
-export async function untilStalled<T>(disks: readonly Disk[], work: Promise<T>): Promise<T> {
+async function untilFault<T>(find: () => Fault | undefined, work: Promise<T>): Promise<T> {
   let unwatch = (): void => undefined;
   try {
-    return await Promise.race([work, new Promise<never>((_, reject) => (unwatch = onStall(disks, reject)))]);
+    return await Promise.race([work, new Promise<never>((_, reject) => (unwatch = onFault(find, reject)))]);
   } finally {
     unwatch();
   }
 }
+
+/** Calls `listener` if one of the disks is stalled, now or later. @returns A function that ends this */
+export const onStall = (disks: readonly Disk[], listener: () => void): (() => void) => onFault(() => stallOf(disks), listener);
+
+/** Stops waiting for work whose disk is stalled. The work itself continues, with its locks. @throws Fault `unavailable` then */
+export const untilStalled = <T>(disks: readonly Disk[], work: Promise<T>): Promise<T> => untilFault(() => stallOf(disks), work);
+
+/** As {@link untilStalled}, as soon as a disk is late. */
+export const untilLate = <T>(disks: readonly Disk[], work: Promise<T>): Promise<T> => untilFault(() => silenceOf(disks), work);
 
 /** As {@link untilStalled}, but the work does not begin on a disk that is stalled already. */
 export async function unlessStalled<T>(disks: readonly Disk[], work: () => Promise<T>): Promise<T> {
@@ -78,15 +85,11 @@ export function untilAnswering(disks: readonly Disk[]): Promise<void> {
 /** For a figure that a list can do without. @returns Undefined if the pool is late */
 export async function ifAnswering<T>(pool: string, read: () => Promise<T>): Promise<T | undefined> {
   if (silenceOf([{ pool }]) !== undefined) return undefined;
-  let unwatch = (): void => undefined;
-  // A volume with a file system of its own can be late alone.
-  const late = new Promise<undefined>((resolve) => (unwatch = lanes.watch(() => silenceOf([{ pool }]) && resolve(undefined))));
   try {
-    return await Promise.race([lanes.ofPool(pool)?.unlessSilent(LATE_MS, read) ?? read(), late]);
+    // The pool's own lane probes during the wait. A volume with a file system of its own can be late alone.
+    return await untilLate([{ pool }], lanes.ofPool(pool)?.unlessSilent(LATE_MS, read) ?? read());
   } catch (error) {
     if (isLaneFault(error)) return undefined;
     throw error;
-  } finally {
-    unwatch();
   }
 }

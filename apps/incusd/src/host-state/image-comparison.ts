@@ -4,6 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { imageFingerprintsOnMember, membersOfImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { createReadStream } from '@incus/drivers/host/lanes/streams.js';
+import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { ImageFetcher } from '../images/image-fetcher.js';
 import { ImageFileStore } from '../images/image-files.js';
 import { type MemberName, MemberNameOf } from '../member/member-name.js';
@@ -40,7 +41,7 @@ export class ImageComparison {
 
   private async faultOf(fingerprint: string, signal: AbortSignal): Promise<string | undefined> {
     const files = await this.files.locate(fingerprint).catch((error: unknown) => {
-      if (!(error instanceof Fault && error.kind === 'unavailable')) throw error;
+      if (isLaneFault(error) || !(error instanceof Fault && error.kind === 'unavailable')) throw error;
     });
     if (files === undefined) return 'Its files are missing';
     const hash = createHash('sha256');

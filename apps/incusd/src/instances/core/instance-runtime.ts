@@ -18,7 +18,7 @@ import { dependentsSubject, instanceSubject } from '../../changes/records.js';
 import { Recovery } from '../../changes/recovery.js';
 import { instanceMoved } from '../../member/instance-moved.js';
 import { StoreOf } from '../../store.port.js';
-import { type Disk, disksOf, silenceOf } from '../../stalls.js';
+import { type Disk, disksOf, silenceOf, untilStalled } from '../../stalls.js';
 
 interface Running {
   readonly handle: InstanceHandle;
@@ -237,6 +237,12 @@ export class InstanceRuntime {
   /** Resolves when all work queued so far for the instance has succeeded or failed. */
   untilFree(id: number): Promise<void> {
     return this.locks.untilFree(id);
+  }
+
+  /** As {@link untilFree}, for the VMs among these instances. @throws Fault `unavailable` if a busy one has a stalled disk */
+  async untilVmsFree(ids: readonly number[]): Promise<void> {
+    const busy = this.store.readNow((view) => ids.filter((id) => this.isBusy(id)).flatMap((id) => findInstanceById(view, id) ?? []));
+    await Promise.all(busy.filter(({ type }) => type === 'virtual-machine').map((vm) => untilStalled(disksOf(vm), this.untilFree(vm.id))));
   }
 
   /** Runs a whole move after the earlier ones, with its steps outside the lock. Requests that find the instance gone wait for its end. */

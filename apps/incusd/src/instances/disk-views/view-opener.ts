@@ -46,7 +46,7 @@ export class ViewOpener {
     const locks = new Map<number, NbdLock>();
     for (const { volume } of expected.disks.filter(needsLock)) {
       locks.set(volume.id, await this.disks.lock(volume, session));
-      await Promise.all(this.planner.mayOpen(volume).map((id) => this.runtime.untilFree(id)));
+      await this.runtime.untilVmsFree(this.planner.mayOpen(volume));
     }
     const openNow = async (): Promise<DiskView[] | undefined> => {
       session.signal.throwIfAborted();

@@ -104,7 +104,7 @@ export class NbdService {
       // A start or a hot-plug may have looked up the volume before it was locked.
       const attached = this.volumes.attachments(volume).map(({ instance }) => instance.id);
       const updating = this.runtime.runningIds().filter((id) => this.runtime.activity(id) === 'update');
-      await Promise.all([...attached, ...updating].map((id) => this.runtime.untilFree(id)));
+      await this.runtime.untilVmsFree([...attached, ...updating]);
       if (this.volumes.runningAttachment(volume) !== undefined) throw changed();
       if (isWritable) for (const { instance } of this.volumes.attachments(volume)) refuseSavedState(instance);
       return this.serveDisk(volume, isWritable);

@@ -9,7 +9,6 @@ import { driverRef } from '../core/driver-ref.js';
 import { Balloons } from '../guest/balloons.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
-import { disksOf, untilAnswering } from '../../stalls.js';
 
 /** How many instances are probed in parallel. A hung one takes seconds, and must not hold up the others. */
 const FOUND_AT_ONCE = 32;
@@ -79,15 +78,21 @@ export class GuestDiscovery {
     this.probeLater(instance);
   }
 
-  /** For an instance whose disk is stalled. Neither a start nor a rename can succeed before that disk answers. */
+  /** For an instance whose disk or log is stalled. It may be running, so it stays locked until that is known. */
   private findLater(instance: InstanceRecord): void {
     const find = async (): Promise<void> => {
-      await untilAnswering(disksOf(instance));
-      await this.runtime.exclusive(instance.id, 'stop', async () => {
-        if (!this.runtime.isRunning(instance.id)) await this.findAgain(instance);
-      });
+      for (;;) {
+        await clock.sleep(PROBE_MS);
+        try {
+          return await this.findAgain(instance);
+        } catch (error) {
+          if (!isLaneFault(error)) throw error;
+        }
+      }
     };
-    find().catch((err: unknown) => this.log.error({ err, instance: instance.name }, 'could not find out whether an instance runs'));
+    this.runtime
+      .exclusive(instance.id, 'stop', find)
+      .catch((err: unknown) => this.log.error({ err, instance: instance.name }, 'could not find out whether an instance runs'));
   }
 
   /** The rest of the daemon does not wait for an instance that hangs. */

@@ -18,6 +18,9 @@ import { LiveUpdate } from './live-update.service.js';
 import { StoreOf } from '../../store.port.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { disksOf, untilLate } from '../../stalls.js';
+import { within } from '../../deadline.js';
+import { LOCK_TIMEOUT_MS } from '../../changes/lock-wait.js';
 
 const RETRY_MS = 10_000;
 
@@ -129,7 +132,10 @@ export class InstanceAclsReconciler implements AclEnforcer {
   private async reconcileOne(instance: InstanceRecord): Promise<void> {
     const { id, name, project } = instance;
     try {
-      await this.runtime.exclusiveSoon(id, 'update', () => this.live.refresh(id), { leavesFiles: true });
+      const refreshed = this.runtime.exclusiveSoon(id, 'update', () => this.live.refresh(id), { leavesFiles: true });
+      // The rules may need no disk, so they get their time even if one is silent.
+      await within(LOCK_TIMEOUT_MS, refreshed);
+      await untilLate(disksOf(instance), refreshed);
       this.failures.clear(objectOf(instance));
       this.resolveWarning(id);
     } catch (error) {

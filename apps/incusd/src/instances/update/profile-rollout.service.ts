@@ -14,6 +14,7 @@ import { Log } from '../../log.js';
 import { StoreOf } from '../../store.port.js';
 import { InstanceUpdateService } from './instance-update.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { disksOf, silenceOf, untilAnswering, untilLate } from '../../stalls.js';
 
 /** The member that sends the request has committed the change, so this replica receives it soon. */
 const CATCH_UP_MS = 10_000;
@@ -40,7 +41,7 @@ export class ProfileRollout {
     for (const { nodeId } of users) byNode.set(nodeId, []);
     for (const user of users) byNode.get(user.nodeId)?.push(user);
     const told = [...byNode].map(([node, some]) =>
-      node === this.thisMember.id ? this.applyHere(some) : this.applyOnPeer(caller, node, former, some),
+      node === this.thisMember.id ? this.applyHere(some, caller) : this.applyOnPeer(caller, node, former, some),
     );
     return (await Promise.all(told)).flat();
   }
@@ -57,10 +58,10 @@ export class ProfileRollout {
     return this.applyHere(before);
   }
 
-  private async applyHere(users: readonly InstanceRecord[]): Promise<string[]> {
+  private async applyHere(users: readonly InstanceRecord[], caller?: Caller): Promise<string[]> {
     const failures = new Map<number, unknown>();
     const follow = (before: InstanceRecord): Promise<void> =>
-      this.follow(before).catch((error: unknown) => void failures.set(before.id, error));
+      this.follow(before, caller).catch((error: unknown) => void failures.set(before.id, error));
     // Busy instances take no lane, so that the waits for them overlap.
     const waiting: Promise<void>[] = [];
     await atOnce(users, UPDATES_AT_ONCE, async (before) => {
@@ -76,12 +77,24 @@ export class ProfileRollout {
   }
 
   /** @throws Fault also when the instance stays busy for long: a shutdown takes as long as its guest wants. */
-  private async follow(before: InstanceRecord): Promise<void> {
+  private async follow(before: InstanceRecord, caller: Caller | undefined): Promise<void> {
     const { id } = before;
     // A stopped instance reads its keys at its next start. Only devices concern its addresses and its volume now.
     const devices = (): unknown => this.store.readNow((view) => findInstanceById(view, id))?.expandedDevices;
     if (!this.runtime.mayRun(id) && isDeepStrictEqual(before.expandedDevices, devices())) return;
-    await this.runtime.exclusiveSoon(id, 'update', () => this.updates.followProfile(before), { leavesFiles: true });
+    const disks = disksOf(before);
+    const update = (): Promise<void> =>
+      this.runtime.exclusiveSoon(id, 'update', () => this.updates.followProfile(before), { leavesFiles: true });
+    const attempt = update();
+    try {
+      await untilLate(disks, attempt);
+    } catch (error) {
+      if (silenceOf(disks) === undefined) throw error;
+      caller?.warn?.(`A disk of instance ${quote(before.name)} does not answer. The instance gets the changed profile when it does`);
+      attempt
+        .catch(() => untilAnswering(disks).then(() => this.runtime.untilFree(id).then(update)))
+        .catch((err: unknown) => this.log.error({ err, instance: before.name }, 'could not apply a changed profile to an instance'));
+    }
   }
 
   /** An offline member is skipped: its instances read the new profile at their next start. */

@@ -61,10 +61,15 @@ export class Lanes {
   /** Without this call, as in offline commands, there are no lanes and Node's thread pool does the work. */
   async open(places: LanePlaces): Promise<void> {
     const real = new Map<string, string>();
-    for (const path of [places.pools, ...places.system, ...places.plain]) real.set(path, await realpath(path));
+    for (const path of [places.pools, ...places.system]) real.set(path, await realpath(path));
     const system = ['/', '/usr', '/etc', ...places.system.map((path) => real.get(path) ?? path)];
     this.layout = { ...places, real, systemDevices: new Set(system.map((path) => mountOf(path)?.device)) };
     this.sweeps = setInterval(() => this.sweep(), REST_MS).unref();
+    for (const path of places.plain) {
+      // The links of one that does not answer are followed for each call.
+      const [found] = await Promise.allSettled([this.followLinks(path, true)]);
+      if (found.status === 'fulfilled' && this.byName(found.value)?.state === 'answering') real.set(path, found.value);
+    }
   }
 
   close(): void {
