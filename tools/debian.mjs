@@ -62,6 +62,7 @@ export const TEST_PACKAGES = [
   'lzop',
   'prometheus',
   's3cmd',
+  'bindfs',
   // For the web console. Ubuntu has Chromium only as a snap: there its tests run if a browser is installed.
   ...(/^ID=debian$/m.test(osRelease()) ? ['chromium'] : []),
   ...['etcd-server', 'etcd-client'],

@@ -9,6 +9,7 @@ export const BENCHMARKS = /** @type {const} */ ([
   { name: 'ceph', script: 'bench:ceph', measures: 'the evacuation of ten containers on Ceph, beside stopping and starting them' },
   { name: 'backups', script: 'bench:backups', measures: 'backups to a repository, beside plain restic and exports of stock Incus' },
   { name: 'tenants', script: 'bench:tenants', measures: 'the launch of one tenant while a different one keeps the server busy' },
+  { name: 'stalls', script: 'bench:stalls', measures: 'launch, exec and list beside 100 requests that wait for a stalled pool' },
   { name: 'oci', script: 'bench:oci', measures: 'the launch of a cached OCI image, beside stock Incus 7.0' },
   { name: 'stacks', script: 'bench:stacks', measures: 'the apply of a Compose file with ten services' },
   {

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { CephMembers } from '../fixtures/ceph-members.js';
@@ -22,9 +22,9 @@ function described(pool: string, name: string, text: string): Promise<unknown> {
 }
 
 function threadsWaiting(count: number): Promise<unknown> {
-  const tasks = `/proc/${cluster.member(0).daemon.pid}/task`;
-  const isWaiting = (id: string): boolean => readFileSync(join(tasks, id, 'stat'), 'utf8').includes(') D ');
-  return until(() => readdirSync(tasks).filter(isWaiting).length >= count, 60_000, `${count} threads to wait for their volumes`);
+  const children = ['-L', '--ppid', String(cluster.member(0).daemon.pid), '-o', 'state='];
+  const states = (): string[] => execFileSync('ps', children, { encoding: 'utf8' }).split('\n');
+  return until(() => states().filter((state) => state === 'D').length >= count, 60_000, `${count} threads to wait for their volumes`);
 }
 
 beforeAll(async () => {

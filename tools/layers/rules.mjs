@@ -89,6 +89,16 @@ const npmOnlyIn = {
   'node-pty': '^test/',
   yaml: '[.]test[.]ts$',
 };
+/** These work on `/proc`, `/sys` and the daemon's own records. See `host/lanes/blocking.ts`. */
+const MAY_BLOCK = [
+  '^apps/incusd/src/(access|acme|audit|cluster|cluster-log|config|floating|identity|member|networks|notifications|operations/history)/',
+  '^apps/incusd/src/(activation|main|server/database-patch|buckets/s3/s3-process)[.]ts$',
+  '^apps/incusd/src/instances/(id-maps/id-maps|imports/nic-targets|update/device-monitor)[.]ts$',
+  '^libs/drivers/src/(documents|network|ovsdb|host/(checks|files|kernel|network|programs|sockets|usage))/',
+  '^libs/drivers/src/instance/(fake/|lease/|nics/|proxies/|qemu/host/|run-record)',
+  '^libs/drivers/src/instance/lxc/(delegated-datasets|dhcp-client|interception-supervisor|lxc-guests|lxc-host|shared-network|socket-handover)',
+  '^libs/drivers/src/instance/qemu/.*/(shared-directories|tap-devices|firmware-builds|hotplug|launch|change-handover|snapshot-server)[.]ts$',
+];
 const inTree = '^(apps|libs|proto|test|tools)/';
 /** @type {import('./violations.mjs').Rule[]} */
 export const RULES = [
@@ -111,6 +121,20 @@ export const RULES = [
     name: 'only the host directory starts processes',
     from: { path: inTree, pathNot: ['^libs/drivers/src/host/', '^apps/incus/', '^test/', '^tools/', '[.]test[.]ts$'] },
     to: { path: '^node:child_process$' },
+  },
+  {
+    name: 'only the lanes import node:fs',
+    // The first two run before or outside the daemon, and libc.ts only closes sockets.
+    from: {
+      path: '^(apps/incusd|libs/drivers)/',
+      pathNot: ['/src/(launcher|image/parsers/main|host/libc)[.]ts$', '^libs/drivers/src/host/lanes/', '[.]test[.]ts$'],
+    },
+    to: { path: '^node:fs(/|$)' },
+  },
+  {
+    name: "code that handles pools, logs or users' paths makes no synchronous file calls",
+    from: { path: inTree, pathNot: [...MAY_BLOCK, '[.]test[.]ts$'] },
+    to: { path: '^libs/drivers/src/host/lanes/blocking[.]ts$' },
   },
   ...Object.entries(orders).flatMap(orderRules),
   {
