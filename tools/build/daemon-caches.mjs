@@ -5,7 +5,7 @@ import { copyFileSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { json } from 'node:stream/consumers';
+import { json, text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 
 const PATIENCE_MS = 60_000;
@@ -72,6 +72,7 @@ async function sendCommonRequests(socket) {
   await call(socket, 'POST', '/1.0/instances', { name: 'one', source: { type: 'none' } });
   await call(socket, 'PUT', '/1.0/instances/one/state', { action: 'start' });
   await call(socket, 'GET', '/1.0/instances?recursion=2');
+  await call(socket, 'GET', '/1.0/metrics');
   await call(socket, 'PUT', '/1.0/instances/one/state', { action: 'stop', force: true });
   await call(socket, 'DELETE', '/1.0/instances/one');
 }
@@ -85,6 +86,7 @@ async function call(socketPath, method, path, body) {
   const sent = request({ socketPath, method, path, agent: false, signal: AbortSignal.timeout(PATIENCE_MS) });
   sent.end(body === undefined ? undefined : JSON.stringify(body));
   const [response] = await once(sent, 'response');
+  if (response.headers['content-type'].startsWith('text/')) return void (await text(response));
   const { error, operation } = /** @type {{ error?: string, operation?: string }} */ (await json(response));
   if (error) throw new Error(`${method} ${path}: ${error}`);
   if (operation) await call(socketPath, 'GET', `${operation}/wait`);

@@ -7,6 +7,7 @@ import { disksToProbe } from '@incus/drivers/host/disks/probed-disks.js';
 import type { Lane } from '@incus/drivers/host/lanes/lane.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { mountTable } from '@incus/drivers/host/lanes/mount-table.js';
+import { instancesWithHostSources } from '@incus/db/repositories/instances/member-instances.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -35,8 +36,12 @@ export class StallWatch {
       project: record.project,
       name: record.name,
       disks: disksOf(record),
-      isStarted: record.config['volatile.last_state.power'] === 'RUNNING',
     })),
+  );
+  private readonly startedDisks = remembered((view) =>
+    instancesWithHostSources(view, this.thisMember.id)
+      .filter(({ config }) => config['volatile.last_state.power'] === 'RUNNING')
+      .flatMap((record) => disksOf(record)),
   );
   private readonly rounds = new Loop(
     () => this.probeAll(),
@@ -81,7 +86,7 @@ export class StallWatch {
     this.rounds.after(untilNext(PROBE_MS));
     this.probe(lanes.ofSystem());
     for (const { name, localStatus } of this.pools.byName().values()) if (localStatus === 'Created') this.probe(lanes.ofPool(name));
-    const disks = this.instances(this.store).flatMap((instance) => (instance.isStarted ? instance.disks : []));
+    const disks = this.startedDisks(this.store);
     for (const path of new Set(disks.flatMap((disk) => hostPathOf(disk) ?? []))) {
       lanes.of(path).then(
         (lane) => this.probe(lane),

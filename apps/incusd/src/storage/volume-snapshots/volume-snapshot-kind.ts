@@ -171,8 +171,8 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
   }
 
   schedulable(view: View, memberId: number): readonly StorageVolumeRecord[] {
-    const volumes = this.mounts.names.flatMap((pool) => listStorageVolumes(view, pool));
-    return volumes.filter(({ type, nodeId }) => type === 'custom' && nodeId === memberId);
+    const volumes = this.mounts.names.flatMap((pool) => listStorageVolumes(view, pool, 'custom'));
+    return volumes.filter(({ nodeId }) => nodeId === memberId);
   }
 
   isReady(): boolean {

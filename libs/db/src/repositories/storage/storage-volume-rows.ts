@@ -66,9 +66,9 @@ const record = (row: Row): StorageVolumeRecord => ({
 });
 
 /** All volumes of a pool, by type and name. */
-export const listStorageVolumes = (view: View, pool: string): StorageVolumeRecord[] =>
+export const listStorageVolumes = (view: View, pool: string, type?: VolumeTypeName): StorageVolumeRecord[] =>
   view
-    .all<Row>(`${SELECT} WHERE sp.name = ?`, pool)
+    .all<Row>(`${SELECT} WHERE sp.name = ?${type === undefined ? '' : ` AND v.type = ${TYPES.indexOf(type)}`}`, pool)
     .map(record)
     .sort((a, b) => compare(a.type, b.type) || compare(a.name, b.name) || compare(a.project, b.project));
 
