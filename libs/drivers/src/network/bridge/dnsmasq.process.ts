@@ -4,6 +4,8 @@ import { inspectProcess, isRunning, signalProcess, startDetached, type ProcessId
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { readdirSync, rmSync } from '../../host/lanes/blocking.js';
 import { leaveService } from '../../host/programs/own-protection.js';
+import { readFile } from '../../host/lanes/files.js';
+import { ifPresent } from '../../host/files/if-present.js';
 import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
 import { makeDirectory, readText, replaceChanged, replaceDirectory, replaceFile } from './dnsmasq-files.js';
 import { nicsIn, parseHostLine, servedNames } from './dnsmasq-hosts.js';
@@ -229,7 +231,7 @@ export class DnsmasqProcess {
     if (ended === undefined && inspectProcess(pid) !== undefined) return;
     const how = ended ?? (await exited);
     rmSync(this.paths.pid, { force: true });
-    const said = readText(this.paths.log)?.trim() ?? '';
+    const said = (await ifPresent(readFile(this.paths.log, 'utf8')))?.trim() ?? '';
     throw new Fault('internal', `The DNS and DHCP service exited prematurely: ${how} (${JSON.stringify(said)})`, { args });
   }
 
