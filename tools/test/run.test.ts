@@ -73,17 +73,19 @@ test('a crash of Node names the file that was running, which is repeated once, a
   expect(['once', 'always', ...others].map((name) => seedsOf(name).length)).toEqual([2, 2, ...others.map(() => 1)]);
 });
 
-test('skipped tests are printed with their reason, one without a reason fails, and a leftover process is killed', () => {
+test('skipped tests are printed with their reason, one without a reason fails like an uncaught error, and a leftover process is killed', () => {
   addTest(
     'libs/a',
     'skips',
     `describeIf(false, 'needs QEMU').each(['small'])('a %s VM', () => test('boots', () => {}));
     test.skip('forgotten', () => {});
+    test('throws later', () => new Promise((done) => setImmediate(() => { setImmediate(done); throw new Error('uncaught'); })));
     testIf(process.platform === 'linux', 'needs /proc')('leaks', () => spawn('sleep', ['600'], { stdio: 'ignore', detached: true }).unref());`,
   );
   const { status, stdout } = run();
   expect(stdout).toContain('Skipped:\n  libs/a/skips.test.ts: a small VM boots (needs QEMU)\n');
   expect(stdout).toContain('Left running, and killed:\n  libs/a/skips.test.ts: sleep 600');
+  expect(stdout).toMatch(/^Failed:.*throws later/ms);
   expect(stdout).toContain('forgotten: skipped without a reason');
   expect(status).toBe(1);
 });

@@ -5,6 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { setGlobals } from './globals.mjs';
 import { resetJest } from './jest-object.mjs';
 import { mapStackTraces } from './stack-traces.mjs';
+import { withoutAsyncContext } from './test-context.mjs';
 
 const require = createRequire(import.meta.url);
 const circus = require('jest-circus/runner').default;
@@ -13,7 +14,7 @@ register('./module-hooks.mjs', import.meta.url);
 mapStackTraces();
 
 /**
- * Before Node 24, each storage that was ever used slows down every later promise, and jest-circus makes one for each file.
+ * Before Node 24, each storage that was ever used slows down every later promise.
  * @type {Set<AsyncLocalStorage<unknown>>}
  */
 const usedStorages = new Set();
@@ -30,7 +31,7 @@ const runtime = {
   requireInternalModule(path) {
     delete require.cache[path];
     Reflect.set(globalThis, Symbol.for('EVENT_HANDLERS'), undefined);
-    return require(path);
+    return withoutAsyncContext(() => require(path));
   },
   requireModule: require,
   unstable_shouldLoadAsEsm: () => true,

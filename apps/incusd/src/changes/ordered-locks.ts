@@ -18,6 +18,17 @@ interface HeldLock {
 /** Only tests set it: an asynchronous context slows down every promise of the process. */
 const isChecked = process.env['INCUS_TEST_LOCK_ORDER'] === '1';
 const held = new AsyncLocalStorage<readonly HeldLock[]>();
+let heldCount = 0;
+
+async function holding<T>(lock: HeldLock, outer: readonly HeldLock[], work: () => Promise<T>): Promise<T> {
+  heldCount++;
+  try {
+    return await held.run([...outer, lock], work);
+  } finally {
+    lock.isReleased = true;
+    if (--heldCount === 0) held.disable();
+  }
+}
 
 const comesBefore = (a: HeldLock, b: HeldLock): boolean =>
   a.kind === b.kind ? a.key < b.key : LOCK_ORDER.indexOf(a.kind) < LOCK_ORDER.indexOf(b.kind);
@@ -37,6 +48,6 @@ export class OrderedLocks<Key extends string | number = string> extends Locks<Ke
       const message = `Internal error: the lock of ${lock.kind} "${key}" is taken without a deadline after that of ${later.kind} "${later.key}"`;
       return Promise.reject(new Fault('internal', message));
     }
-    return super.run(key, () => held.run([...outer, lock], work).finally(() => (lock.isReleased = true)), wait);
+    return super.run(key, () => holding(lock, outer, work), wait);
   }
 }
