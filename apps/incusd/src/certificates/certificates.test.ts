@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { userInfo } from 'node:os';
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { WebSocket } from 'ws';
 import type { Certificate } from '@incus/api/access/certificate.js';
 import type { Operation } from '@incus/api/server/operation.js';
@@ -11,11 +11,20 @@ import { CertificateTokens } from './certificate-tokens.service.js';
 
 let slice: DaemonSlice;
 let address: string;
-beforeEach(async () => {
+beforeAll(async () => {
   slice = await DaemonSlice.start();
   address = await slice.listen();
 });
-afterEach(() => slice.dispose());
+afterEach(async () => {
+  jest.restoreAllMocks();
+  for (const { id } of await tokens()) await slice.ok('DELETE', `/1.0/operations/${id}`);
+  for (const url of await slice.ok<string[]>('GET', '/1.0/certificates')) await slice.ok('DELETE', url);
+  for (const url of await slice.ok<string[]>('GET', '/1.0/projects'))
+    if (!url.endsWith('/default')) await slice.ok('DELETE', `${url}?force=1`);
+  await slice.ok('PUT', '/1.0', { config: { 'core.https_address': address } });
+  slice.events.length = 0;
+});
+afterAll(() => slice.dispose());
 
 const der = (pem: string): string => pem.replace(/-----[^-]+-----|\s/g, '');
 const list = async (): Promise<Certificate[]> => slice.ok('GET', '/1.0/certificates?recursion=1');

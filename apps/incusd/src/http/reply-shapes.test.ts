@@ -98,9 +98,9 @@ const SERVED = servedRoutes(FEATURES)
   .filter((route) => route.startsWith('GET /1.0') && !REFUSED.test(route) && !NEEDS_QEMU.test(route))
   .map((route) => route.slice('GET '.length))
   .filter((route) => REPLIES.has(route));
+const PATTERNS = SERVED.map((route) => ({ route, pattern: new RegExp(`^${route.replaceAll('.', '\\.').replaceAll('{}', '[^/]+')}$`) }));
 const routeOf = (path: string): string | undefined =>
-  SERVED.find((route) => route === path) ??
-  SERVED.find((route) => new RegExp(`^${route.replaceAll('.', '\\.').replaceAll('{}', '[^/]+')}$`).test(path));
+  SERVED.find((route) => route === path) ?? PATTERNS.find(({ pattern }) => pattern.test(path))?.route;
 
 /** Asks for everything there is: lists name it, and what is below each thing has its own lists. */
 async function readAll(): Promise<{ readonly found: ReadonlySet<string>; readonly answered: ReadonlySet<string> }> {

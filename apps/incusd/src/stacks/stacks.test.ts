@@ -1,7 +1,7 @@
 /** Stacks on fake drivers. `test/release/stacks.test.ts` runs Compose files in real containers. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
@@ -17,11 +17,20 @@ const ROOT = { type: 'disk', path: '/', pool: 'pool' };
 
 let slice: DaemonSlice;
 
-beforeEach(async () => {
+beforeAll(async () => {
   slice = await DaemonSlice.start();
   await slice.addPool();
 });
-afterEach(() => slice.dispose());
+afterEach(async () => {
+  jest.restoreAllMocks();
+  const urls = (kind: string): Promise<string[]> => slice.ok('GET', `/1.0/${kind}`);
+  const remove = async (url: string): Promise<void> => expect(await slice.outcome(await slice.ask('DELETE', url))).toBe('');
+  for (const url of await urls('instances')) await remove(`${url}?x-force=true`);
+  for (const url of await urls('x-stacks')) await remove(`${url}?volumes=true`);
+  for (const url of await urls('storage-pools/pool/volumes/custom')) await slice.ok('DELETE', url);
+  slice.events.length = 0;
+});
+afterAll(() => slice.dispose());
 
 /** A key whose change needs a restart. */
 const version = (value: string) => ({ 'limits.kernel.nofile': value });
@@ -220,6 +229,10 @@ describe('a tenant', () => {
     await slice.ok('POST', '/1.0/projects', { name: 'own', config: { restricted: 'true' } });
     const certificate = tenant.certificate.certificate.replace(/-----.*-----|\n/g, '');
     await slice.ok('POST', '/1.0/certificates', { name: 'tenant', type: 'client', certificate, restricted: true, projects: ['own'] });
+  });
+  afterEach(async () => {
+    for (const url of await slice.ok<string[]>('GET', '/1.0/certificates')) await slice.ok('DELETE', url);
+    await slice.ok('DELETE', '/1.0/projects/own?force=1');
   });
 
   test('is the author of the requests of its run, which the restrictions judge', async () => {

@@ -88,9 +88,9 @@ function inTransaction<T>(work: () => T): T {
 
 const takeAll = (): CapturedChange[] => inTransaction(() => takeCaptured(replica.writer));
 
-function insert(table: string): Record<string, CellValue> {
+function insert(table: string, facts = new Tables(replica.writer)): Record<string, CellValue> {
   const row = exampleRow(table);
-  const statement = new Tables(replica.writer).insertion(table, row);
+  const statement = facts.insertion(table, row);
   if (statement === undefined) throw new Error(`${table} is not a table that members share`);
   inTransaction(() => replica.writer.run(statement.sql, ...statement.params));
   return row;
@@ -98,7 +98,8 @@ function insert(table: string): Record<string, CellValue> {
 
 function fill(): void {
   replica.writer.exec('PRAGMA foreign_keys = OFF');
-  for (const table of replicated()) insert(table);
+  const facts = new Tables(replica.writer);
+  for (const table of replicated()) insert(table, facts);
   expect(all('PRAGMA foreign_key_check')).toEqual([]);
   replica.writer.exec('PRAGMA foreign_keys = ON');
   takeAll();
@@ -140,12 +141,12 @@ test('a table or column that appears later is captured as soon as the schema is 
 test('each insert, update and delete in each table is captured once, with every column', () => {
   takeSteps(newest());
   replica.writer.exec('PRAGMA foreign_keys = OFF');
+  const facts = new Tables(replica.writer);
   for (const table of replicated()) {
-    const row = insert(table);
+    const row = insert(table, facts);
     const changed = { ...row };
     const column = columnsOf(table).findLast((one) => one.pk === 0)?.name ?? '';
     changed[column] = typeof row[column] === 'number' ? 4 : 'another';
-    const facts = new Tables(replica.writer);
     for (const statement of [facts.update(table, row, changed), facts.deletion(table, changed)])
       inTransaction(() => replica.writer.run(statement?.sql ?? '', ...(statement?.params ?? [])));
     expect(takeAll()).toEqual([

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import { storagePoolExists } from '@incus/db/repositories/storage/storage-pools.repository.js';
@@ -8,10 +8,15 @@ import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { PoolMounts } from './pool-mounts.js';
 
 let slice: DaemonSlice;
-beforeEach(async () => {
+beforeAll(async () => {
   slice = await DaemonSlice.start();
 });
-afterEach(() => slice.dispose());
+afterEach(async () => {
+  for (const { name, used_by } of await slice.ok<StoragePool[]>('GET', '/1.0/storage-pools?recursion=1'))
+    for (const url of [...used_by, `/1.0/storage-pools/${name}`]) await slice.ok('DELETE', url);
+  slice.events.length = 0;
+});
+afterAll(() => slice.dispose());
 
 const create = (name: string, config: Readonly<Record<string, string>> = {}): Promise<never> =>
   slice.ok('POST', '/1.0/storage-pools', { name, driver: 'dir', config });
@@ -147,6 +152,11 @@ describe('removing a pool', () => {
 });
 
 describe('a start of the daemon', () => {
+  afterEach(async () => {
+    await slice.dispose();
+    slice = await DaemonSlice.start();
+  });
+
   const restart = async (prepare: () => void): Promise<void> => {
     await slice.stop();
     prepare();
