@@ -2,6 +2,7 @@
  * Every suite of the project. `npm run check` fails for a test file that none of them runs. A suite starts when what it needs has ended;
  * of the suites that could start, the first one does.
  */
+import { availableParallelism } from 'node:os';
 import { DIRECTORIES } from '../../jest.config.mjs';
 import { newerQemu } from '../debian.mjs';
 import { cache, NEWER_QEMU, OWN_NETWORK } from './place.mjs';
@@ -111,7 +112,8 @@ export const SUITES = [
   check('build', script('build'), 'container packages'),
   // The build brings node_modules in line with the lock file, so nothing else may use it before.
   check('types', script('types'), 'build'),
-  check('lint', script('lint'), 'types'),
+  // Each thread of the linter computes the types again, and the tests need the other cores.
+  { ...check('lint', script('lint'), 'types'), environment: { GOMAXPROCS: String(Math.ceil(availableParallelism() / 2)) } },
   check('layers', script('layers'), 'build'),
   check('generated', script('gen', '--', '--check'), 'build'),
   check('lock file', [process.execPath, 'tools/build/complete-lock.mjs', '--check']),
