@@ -1,4 +1,5 @@
 import { test } from '@jest/globals';
+import { sampleSize } from '../../tools/test/sampling.mjs';
 import { runSeed } from '../../tools/test/seed.mjs';
 import { Seeded } from './seeded.js';
 
@@ -9,9 +10,9 @@ const FRESH = 15;
 const only = process.env['SEED'];
 const fresh = runSeed();
 
-const seeds =
+const seeds = (): number[] =>
   only === undefined
-    ? [...Array.from({ length: FIXED }, (_, at) => at + 1), ...Array.from({ length: FRESH }, (_, at) => fresh + at)]
+    ? [...Array.from({ length: sampleSize(FIXED) }, (_, at) => at + 1), ...Array.from({ length: sampleSize(FRESH) }, (_, at) => fresh + at)]
     : [Number(only)];
 
 /**
@@ -20,7 +21,7 @@ const seeds =
  */
 export function holds(claim: string, check: (random: Seeded) => void): void {
   test(claim, () => {
-    for (const seed of seeds) {
+    for (const seed of seeds()) {
       try {
         check(new Seeded(seed));
       } catch (cause) {

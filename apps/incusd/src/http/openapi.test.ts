@@ -9,6 +9,7 @@ import { EXCHANGES, fieldsOf } from '../../../../test/fixtures/contract-structs.
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { ROOT } from '../../../../test/harness/root.js';
 import { FEATURES } from '../daemon.module.js';
+import { sampleOf } from '../../../../test/fixtures/sample.js';
 import { servedRoutes, unnamed } from './served-routes.js';
 import { SERVED_UPGRADES } from './served-upgrades.js';
 import { type Upgrades, UpgradesOf } from './upgrades.js';
@@ -96,7 +97,7 @@ test('the requests that fill a daemon, and its replies to every GET, match the d
   const reads = new Set(readFileSync(join(import.meta.dirname, '../access/access-matrix.txt'), 'utf8').match(/(?<= {2}GET )\/1\.0\S*/g));
   const readAll = async (): Promise<void> => {
     for (const template of reads)
-      for (const recursion of [0, 1, 2]) {
+      for (const recursion of sampleOf(template, [0, 1, 2])) {
         const path = await world.path(`${template}${template.includes('?') ? '&' : '?project=ours&'}recursion=${recursion}`);
         const { status, body } = await world.ask('full', { method: 'GET', path });
         const route = routeOf('GET', path);

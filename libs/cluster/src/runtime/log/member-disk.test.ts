@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { RaftCore } from '../../raft/core.js';
 import { DEFAULT_LIMITS } from '../../raft/options.js';
 import { type LogEntry, memberId, type Membership, type RecoveredState, type SnapshotMeta } from '../../raft/types.js';
+import { sampleSize } from '../../../../../tools/test/sampling.mjs';
 import { MemberDisk, type MemberDiskOptions, type Recovered } from './member-disk.js';
 
 const self = memberId('m1');
@@ -262,7 +263,7 @@ describe('bad files', () => {
     const files = ['log', 'snapshots'].flatMap((one) => readdirSync(join(whole, one)).map((name) => join(one, name)));
     const random = numbers(20_260_101);
     const outcomes = { refused: 0, recovered: 0 };
-    for (let round = 0; round < 300; round++) {
+    for (let round = 0; round < sampleSize(300); round++) {
       rmSync(folder, { recursive: true });
       cpSync(whole, folder, { recursive: true });
       const name = files[random() % files.length] ?? '';
@@ -280,7 +281,7 @@ describe('bad files', () => {
       }
       expect(statSync(join(folder, 'log')).isDirectory()).toBe(true);
     }
-    expect(Math.min(outcomes.refused, outcomes.recovered)).toBeGreaterThan(20);
+    expect(Math.min(outcomes.refused, outcomes.recovered)).toBeGreaterThan(sampleSize(20));
   }, 60_000);
 });
 

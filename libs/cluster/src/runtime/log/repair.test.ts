@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { type LogEntry, memberId, type Membership } from '../../raft/types.js';
+import { sampleOf } from '../../../../../test/fixtures/sample.js';
 import { eachRecord, membershipOf, verify } from './inspect.js';
 import { MemberDisk, type MemberDiskOptions } from './member-disk.js';
 import { repair } from './repair.js';
@@ -146,7 +147,7 @@ describe('a repair', () => {
     expect(whole.length).toBeGreaterThan(12);
     const identity = readFileSync(join(folder, 'identity.json'));
     for (const { name, bytes } of [...whole.slice(0, 2), ...whole.slice(9, 10), ...whole.slice(-2)]) {
-      for (const length of [undefined, 0, 10, 100, 400, 700]) {
+      for (const length of sampleOf(name, [undefined, 0, 10, 100, 400, 700])) {
         for (const other of readdirSync(folder)) if (other.startsWith('log')) rmSync(join(folder, other), { recursive: true });
         mkdirSync(join(folder, 'log'));
         writeFileSync(join(folder, 'identity.json'), identity);

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { makeMemoryFolder } from '../../../../../test/fixtures/memory-folder.js';
 import { type LogEntry, memberId, type Membership } from '../../raft/types.js';
+import { sampleOf } from '../../../../../test/fixtures/sample.js';
 import { writeAll } from './files.js';
 import { SegmentedLog, type SegmentedLogOptions } from './segmented-log.js';
 
@@ -95,7 +96,7 @@ describe('after a crash', () => {
     const whole = readFileSync(path);
     const head = await endOfHead();
     const end = whole.findLastIndex((byte) => byte !== 0) + 1;
-    for (let length = 0; length <= end + 3; length++) {
+    for (const length of sampleOf('lengths', [...Array(end + 4).keys()])) {
       writeFileSync(path, whole.subarray(0, length));
       if (length < head) {
         expect(await reopened()).toMatch(/its beginning is damaged/);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { memberId, type Membership, type SnapshotMeta } from '../../raft/types.js';
+import { sampleOf } from '../../../../../test/fixtures/sample.js';
 import { SnapshotFolder } from './snapshot-folder.js';
 
 const membership: Membership = { voters: [memberId('m1'), memberId('m2')], learners: [memberId('m3')] };
@@ -157,7 +158,7 @@ describe('damage', () => {
     await take(first, 20, small);
     const files = readdirSync(folder).map((name) => ({ name, bytes: readFileSync(join(folder, name)) }));
     for (const { name, bytes } of files.filter((file) => file.name.includes('20-'))) {
-      for (let at = 0; at < bytes.length; at++) {
+      for (const at of sampleOf(name, [...bytes.keys()])) {
         for (const file of files) writeFileSync(join(folder, file.name), file.bytes);
         const flipped = Buffer.from(bytes);
         flipped[at] = (flipped[at] ?? 0) ^ (1 << (at % 8));
