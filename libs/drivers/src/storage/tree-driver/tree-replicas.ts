@@ -15,6 +15,7 @@ import type { NativeReplicas, TreeParts } from './tree-parts.js';
 import { syncFileSystem } from '../trees/durable.js';
 import { mkdir } from '../../host/lanes/files.js';
 import { change, completeStep } from '../../host/lanes/steps.js';
+import { discardStaged } from '../trees/discard-staged.js';
 import { removeIfEmpty } from './tree-paths.js';
 
 /** No compression: members are close to each other, and a frozen guest waits for the last pass. */
@@ -131,7 +132,7 @@ export class TreeReplicas implements Replicas {
       await build(trees, staged);
       await this.move(pool, staged, target, 'config' in to ? to : undefined);
     } catch (error) {
-      await trees.discard(staged);
+      await discardStaged(trees, staged, this.onProblem);
       throw error;
     }
   }

@@ -7,6 +7,7 @@ import { alreadyThere, snapshotPath, snapshotsPath, volumePath } from '../layout
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
 import { cloneBriefly } from '../trees/trees.js';
 import { chmod, mkdir, readdir } from '../../host/lanes/files.js';
+import { discardStaged } from '../trees/discard-staged.js';
 import type { TreeParts } from './tree-parts.js';
 import { exists, removeIfEmpty } from './tree-paths.js';
 
@@ -72,7 +73,7 @@ export class TreeSnapshots implements Snapshots {
     const trees = await this.parts.pools.trees(pool);
     if (!trees.clonesAtOnce) return undefined;
     const [source, path] = [volumePath(pool, volume), this.parts.pools.stagingPath(pool, 'capture')];
-    const release = (): Promise<void> => trees.discard(path);
+    const release = (): Promise<void> => discardStaged(trees, path, this.parts.pools.onProblem);
     try {
       await trees.activate?.(source);
       await trees.reach(source);

@@ -2,6 +2,7 @@ import { isOutOfSpace } from '../block/file-systems.js';
 import type { CopySource, Fill, PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
 import { closeVolume, freeVolumePath, volumePath } from '../layout/volume-layout.js';
 import { reporting } from '../programs/programs.js';
+import { discardStaged } from '../trees/discard-staged.js';
 import type { OpenPool, OpenPools } from './open-pools.js';
 
 /** Gives a complete tree its final path. */
@@ -30,7 +31,7 @@ export class TreeStaging {
       if (volume.type !== 'custom') await closeVolume(staged, volume);
       if (!isAtomic) await open.trees.move(staged, target, volume);
     } catch (error) {
-      await open.trees.discard(staged);
+      await (isAtomic ? open.trees.discard(staged) : discardStaged(open.trees, staged, this.pools.onProblem));
       throw error;
     }
   }
@@ -48,7 +49,9 @@ export class TreeStaging {
       await place(staged);
     } catch (error) {
       // The first error tells whether the volume itself needs a recovery.
-      await reporting(this.pools.onProblem, `Failed to remove "${staged}". The next start tries again`, () => trees.discard(staged));
+      await reporting(this.pools.onProblem, `Failed to remove "${staged}". The next start tries again`, () =>
+        discardStaged(trees, staged, this.pools.onProblem),
+      );
       throw error;
     }
   }

@@ -35,6 +35,7 @@ import { removeIfEmpty } from './tree-paths.js';
 import { listDoubtedFiles } from '../transport/doubted-files.js';
 import { syncFileSystem } from '../trees/durable.js';
 import { mkdir, rmdir } from '../../host/lanes/files.js';
+import { discardStaged } from '../trees/discard-staged.js';
 
 /** Transfers volumes in the back end's stream format if both sides agreed on it. Otherwise files go by rsync, and disks as bytes. */
 export class TreeTransfers implements Transfers {
@@ -92,7 +93,7 @@ export class TreeTransfers implements Transfers {
       await cloneBriefly(trees, path, still, order.signal);
       await this.sendTree(still, from, pool, order, order.snapshots.length);
     } finally {
-      await trees.discard(still);
+      await discardStaged(trees, still, this.parts.pools.onProblem);
     }
   }
 
@@ -106,8 +107,7 @@ export class TreeTransfers implements Transfers {
     const arrived = new Map<string, string>();
     await mkdir(built, { mode: 0o700 });
     const removeStaged = async (): Promise<void> => {
-      await trees.discard(staged);
-      for (const path of arrived.values()) await trees.discard(path);
+      for (const path of [staged, ...arrived.values()]) await discardStaged(trees, path, this.parts.pools.onProblem);
       await rmdir(built);
     };
     await Undo.run(async (undo) => {

@@ -12,6 +12,7 @@ import { reporting } from '../programs/programs.js';
 import { SharedLock } from '../../host/shared-lock.js';
 import { chmod, readdir } from '../../host/lanes/files.js';
 import type { Trees } from './trees.js';
+import { discardStaged } from './discard-staged.js';
 
 const SYNC_TIME_MS_MAX = 3600 * 1000;
 
@@ -182,7 +183,7 @@ export class ImageCache {
       // Nobody but root may pass: the image can hold set-user-id programs that local users must not reach.
       await chmod(path, 0o100);
     } catch (error) {
-      await this.trees.discard(path);
+      await discardStaged(this.trees, path, this.onProblem);
       throw error;
     }
     entry.path = path;
