@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -25,7 +26,7 @@ enum {
 	MKDIR, MKDIR_PARENTS, MKDTEMP, RMDIR, CHMOD, CHOWN, LCHOWN, UTIME, SYMLINK, LINK,
 	RENAME, UNLINK, REMOVE_TREE, TRUNCATE, WRITE_FILE, COPY_FILE, SYNC_PATH, MOUNT, UMOUNT,
 	READ_PLAIN, OVERWRITE_PLAIN, SNAPSHOT,
-	READ, WRITE, FSTAT, FCHMOD, FCHOWN, GETDENTS, LSEEK, FTRUNCATE, FALLOCATE, IOCTL, FSYNC, FDATASYNC, CLOSE,
+	READ, WRITE, FSTAT, FCHMOD, FCHOWN, GETDENTS, LSEEK, FTRUNCATE, FALLOCATE, IOCTL, FSYNC, FDATASYNC, FLOCK, CLOSE,
 };
 
 static int put_numbers(struct lane_output *output, const uint64_t *numbers, size_t size)
@@ -133,6 +134,8 @@ static int64_t on_descriptor(struct lane_call *call, struct lane_output *output)
 		return fsync(fd);
 	case FDATASYNC:
 		return fdatasync(fd);
+	case FLOCK:
+		return flock(fd, LOCK_EX | LOCK_NB);
 	case CLOSE:
 		return close(fd);
 	}

@@ -3,11 +3,12 @@ import { dirname, join } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { lstat, mkdir, open, readdir, rename, rm } from '@incus/drivers/host/lanes/files.js';
+import { change, completeStep } from '@incus/drivers/host/lanes/steps.js';
 import { type Algorithm, type Digest, digestOf, type ObjectChecksum } from '../protocol/checksums.js';
 import { S3Error } from '../protocol/s3-error.js';
 import { MetaSchema, type ObjectMeta, parseStored } from './object-meta.js';
 import { fileOf, META } from './object-names.js';
-import { isReal, PIECE_BYTES, readSmall, syncFile } from './plain-files.js';
+import { isReal, PIECE_BYTES, readSmall } from './plain-files.js';
 
 /** Exactly `bytes` bytes. */
 export interface Content {
@@ -89,7 +90,7 @@ export class ObjectStaging {
       return await work(staged);
     } finally {
       // In this order: see the class.
-      for (const path of [`${staged}${META}`, staged]) await rm(path, { force: true });
+      await completeStep(change.rm(`${staged}${META}`, { force: true }), change.rm(staged, { force: true }));
     }
   }
 
@@ -111,7 +112,7 @@ export class ObjectStaging {
       }
       if (received !== bytes) throw new S3Error('IncompleteBody', `The body does not have the announced ${bytes} bytes`);
       await handle.writeFile(buffer.subarray(0, filled));
-      if (this.isDurable) await syncFile(handle);
+      if (this.isDurable) await handle.sync();
     } finally {
       await handle.close();
     }

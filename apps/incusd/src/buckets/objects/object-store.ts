@@ -4,6 +4,7 @@ import { Locks } from '@incus/base/locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { lstat, mkdir, readdir, realpath, rename, rm, rmdir, unlink } from '@incus/drivers/host/lanes/files.js';
+import { change, completeStep } from '@incus/drivers/host/lanes/steps.js';
 import { clock } from '../../clock.js';
 import { checkFormatFile, FORMAT_FILE } from '../../config/format-file.js';
 import { DamagedObject, notInS3, S3Error } from '../protocol/s3-error.js';
@@ -281,10 +282,10 @@ export class ObjectStore {
     noteEntry(path, 'file', true);
     this.space.add(chargeOf(bytes) - (former?.isFile() === true ? chargeOf(former.size) : 0));
     try {
-      await rename(`${staged}${META}`, `${path}${META}`);
+      await completeStep(change.rename(`${staged}${META}`, `${path}${META}`));
     } catch (error) {
       // The old metadata must not describe the new content.
-      await rm(`${path}${META}`, { force: true });
+      await completeStep(change.rm(`${path}${META}`, { force: true }));
       throw error;
     }
   }

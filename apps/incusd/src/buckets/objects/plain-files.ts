@@ -1,12 +1,11 @@
 import { Fault } from '@incus/base/fault.js';
-import { Locks } from '@incus/base/locks.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
-import { constants, type FileHandle, lstat, open, realpath, type Stats } from '@incus/drivers/host/lanes/files.js';
+import { constants, type FileHandle, lstat, open, realpath, type Stats, syncPath } from '@incus/drivers/host/lanes/files.js';
 
 /** File access that follows no links. Tenants cannot create one, but a pool that was recovered or taken over may hold anything. */
 
 export const PIECE_BYTES = 256 * 1024;
-/** A block, which is held back for its digest anyway. Each read costs a trip to a different thread. */
+/** A block, which is held back for its digest anyway. Each read costs a trip to the lane. */
 const READ_BYTES = 1024 * 1024;
 const SMALL_BYTES_MAX = 1024 * 1024;
 
@@ -61,20 +60,7 @@ export async function* piecesOf(handle: FileHandle, start: number, bytes: number
   }
 }
 
-/** A sync occupies one of Node's few threads for files. Uploads get two, so that reads keep the others. */
-const SYNC_LANES = 2;
-const syncs = new Locks();
-let syncCount = 0;
-
-export const syncFile = (handle: FileHandle): Promise<void> => syncs.run(String(syncCount++ % SYNC_LANES), () => handle.sync());
-
 /** Does nothing if the directory has been removed. */
 export async function syncDirectory(path: string): Promise<void> {
-  const handle = await ifPresent(open(path, 'r'));
-  if (handle === undefined) return;
-  try {
-    await syncFile(handle);
-  } finally {
-    await handle.close();
-  }
+  await ifPresent(syncPath(path));
 }

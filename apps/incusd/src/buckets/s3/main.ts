@@ -1,8 +1,10 @@
 /** The S3 process. It has its listening socket as descriptor 3, and ends when the daemon closes its standard input. */
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { Calls, type Order, type Request } from './s3-calls.js';
 import { S3Requests } from './s3-requests.js';
 import { s3Server } from './s3-server.js';
 import { ServedBuckets } from './served-buckets.js';
+import { BucketLanes } from './bucket-lanes.js';
 
 const LISTENER = 3;
 /** The fastest first, as in Incus. */
@@ -10,7 +12,11 @@ const CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY
 const LOGGED_LENGTH_MAX = 4000;
 
 const daemon: Calls<Request> = new Calls(process.stdin, process.stdout, (order) => obey(order as Order), Number.POSITIVE_INFINITY);
-const buckets = new ServedBuckets((request) => daemon.call(request));
+// A daemon on fake drivers may have no sidecar.
+const [sidecar] = process.argv.slice(2);
+const bucketLanes = sidecar === undefined ? undefined : new BucketLanes(sidecar, stop);
+lanes.router = bucketLanes;
+const buckets = new ServedBuckets((request) => daemon.call(request), bucketLanes);
 
 function logError(fields: Record<string, unknown>, message: string): void {
   const short = (text = ''): string => text.slice(0, LOGGED_LENGTH_MAX);

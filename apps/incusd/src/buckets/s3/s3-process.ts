@@ -2,7 +2,9 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '@incus/base/fault.js';
 import { ConfinedServer, type LentDirectory } from '@incus/drivers/host/kernel/confined-server.js';
-import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import { sandbox } from '@incus/drivers/host/programs/process.js';
+import { isPresent } from '@incus/drivers/host/lanes/files.js';
 import { within } from '../../deadline.js';
 import type { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
@@ -19,7 +21,6 @@ const ENVIRONMENT = {
   MALLOC_MMAP_THRESHOLD_: '8388608',
   MALLOC_TRIM_THRESHOLD_: '67108864',
   MALLOC_ARENA_MAX: '2',
-  UV_THREADPOOL_SIZE: '16',
 };
 
 /** What the process may ask for. */
@@ -31,9 +32,9 @@ export interface S3Source {
 }
 
 /** The bundle beside the daemon's, or the compiler's output with the checkout around it. */
-function findCode(): { readonly script: string; readonly needs: string } {
+async function findCode(): Promise<{ readonly script: string; readonly needs: string }> {
   const bundle = fileURLToPath(new URL('./incusd-s3.cjs', import.meta.url));
-  if (existsSync(bundle)) return { script: bundle, needs: bundle };
+  if (await isPresent(bundle)) return { script: bundle, needs: bundle };
   const root = fileURLToPath(new URL('../../../../..', import.meta.url));
   return { script: join(root, 'apps/incusd/dist/buckets/s3/main.js'), needs: root };
 }
@@ -65,9 +66,13 @@ export class S3Process implements BucketServer {
 
   /** @param listener Is closed here. */
   static async start(listener: number, source: S3Source): Promise<S3Process> {
-    const { script, needs } = findCode();
+    const { script, needs } = await findCode();
+    const sidecar = (await isPresent(sandbox.sidecar)) ? [sandbox.sidecar] : [];
     const confinement = { user: 's3', reads: [needs, join(dirname(process.execPath), '../lib')] } as const;
-    return new S3Process(await ConfinedServer.start([process.execPath, script], listener, { confinement, env: ENVIRONMENT }), source);
+    return new S3Process(
+      await ConfinedServer.start([process.execPath, script, ...sidecar], listener, { confinement, env: ENVIRONMENT }),
+      source,
+    );
   }
 
   get pid(): number {
@@ -104,7 +109,11 @@ export class S3Process implements BucketServer {
 
   private async order(order: Order): Promise<void> {
     const confirmed = this.calls.call(order).then(() => true);
-    if ((await within(ORDER_MS, confirmed)) === undefined) throw new Error(`It did not answer in ${ORDER_MS / 1000} s`);
+    // A kill would not end the calls of a stalled pool, and would break the connections to all others.
+    const waitsForPool = (): boolean =>
+      order.do === 'close' && lanes.silent.some(({ kind, name }) => kind === 'pool' && order.id.startsWith(`${name}/`));
+    while ((await within(ORDER_MS, confirmed)) === undefined)
+      if (!waitsForPool()) throw new Error(`It did not answer in ${ORDER_MS / 1000} s`);
   }
 
   private async answer(body: unknown): Promise<unknown> {

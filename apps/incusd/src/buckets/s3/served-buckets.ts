@@ -1,6 +1,7 @@
 import { BucketUses, type Purpose } from '../core/bucket-uses.js';
 import { ObjectStore } from '../objects/object-store.js';
 import { S3Error } from '../protocol/s3-error.js';
+import type { BucketLanes } from './bucket-lanes.js';
 import type { Opened, Request, ServedBucket } from './s3-calls.js';
 
 /** Tenants choose access keys, and each match costs a signature. */
@@ -18,7 +19,10 @@ export class ServedBuckets {
   private readonly uses = new BucketUses();
   private readonly owning = new Map<string, Promise<unknown>>();
 
-  constructor(private readonly ask: (request: Request) => Promise<unknown>) {}
+  constructor(
+    private readonly ask: (request: Request) => Promise<unknown>,
+    private readonly lanes: BucketLanes | undefined,
+  ) {}
 
   replace(buckets: readonly ServedBucket[]): void {
     this.byAccessKey = new Map();
@@ -60,12 +64,13 @@ export class ServedBuckets {
   }
 
   close(id: string): Promise<void> {
-    return this.uses.whileClosed(id, () => Promise.resolve());
+    return this.uses.whileClosed(id, async () => this.lanes?.close(id));
   }
 
   private async open(id: string, closing: AbortSignal): Promise<ObjectStore> {
     const opened = (await this.ask({ do: 'open', id })) as Opened;
     if ('code' in opened) throw new S3Error(opened.code as S3Error['code'], opened.message);
+    await this.lanes?.open(id, opened.path);
     return ObjectStore.open(opened.path, closing);
   }
 }

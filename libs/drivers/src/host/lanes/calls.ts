@@ -63,6 +63,7 @@ const KINDS = {
   ioctl: {},
   fsync: {},
   fdatasync: {},
+  flock: SHORT,
   close: {},
 } as const satisfies Record<string, Traits>;
 

@@ -123,6 +123,11 @@ export class LaneFile implements FileHandle {
     await this.call('fdatasync');
   }
 
+  /** Takes the exclusive lock, which ends with the file or its process. @returns False if it is taken */
+  async tryLock(): Promise<boolean> {
+    return (await this.call('flock', [], { tolerated: 'EAGAIN' })).value === 0;
+  }
+
   async seek(offset: number, whence: number): Promise<number | 'nothing' | 'unknown'> {
     const found = await this.call('lseek', [offset, whence], { tolerated: 'ENXIO' }).catch(unsupported);
     if (found === undefined) return 'unknown';

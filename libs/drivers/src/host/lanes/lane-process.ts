@@ -2,7 +2,6 @@ import { spawn } from 'node:child_process';
 import { Socket, type SocketConstructorOpts } from 'node:net';
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { libc } from '../libc.js';
 import { type Answer, type Call, encodeStep, errorOf, NO_OUTPUT } from './calls.js';
 
 const HEAD_BYTES = 24;
@@ -38,11 +37,12 @@ export class LaneProcess {
       throw new Fault('unavailable', `Failed to start ${program}. Check the limits for processes and open files`);
     this.pid = child.pid;
     // Node's own socket would allocate a buffer for each read.
-    const pipe = child.stdio[3] as Socket & { readonly _handle: { readonly fd: number } };
-    const fd = libc().duplicate(pipe._handle.fd);
+    const pipe = child.stdio[3] as Socket & { _handle: unknown };
+    const handle = pipe._handle;
+    pipe._handle = null;
     pipe.destroy();
     const onread = { buffer: received, callback: (size: number) => this.hear(size) };
-    this.socket = new Socket({ fd, onread } as SocketConstructorOpts);
+    this.socket = new Socket({ handle, onread } as SocketConstructorOpts);
     this.socket.on('error', () => undefined);
     // The socket closes when the last thread has ended, so no call can take effect afterwards.
     this.socket.once('close', () => this.lose());

@@ -46,6 +46,8 @@ function helperKey(key: string, { kind, name }: LaneName): string {
 export class Lanes {
   /** While false, a disk that has never answered is given up early: the others wait for the start of the daemon. */
   hasStarted = true;
+  /** Instead of {@link open}, in a sandboxed process that keeps its own lanes. */
+  router: { of(path: string): Lane | undefined } | undefined;
   private layout: Layout | undefined;
   private readonly lanes = new Map<string, Lane>();
   private readonly helpers = new Map<string, Helper>();
@@ -111,7 +113,7 @@ export class Lanes {
    * @returns Undefined where the kernel answers from memory
    */
   async of(given: string, use: 'entry' | 'file' | 'content' = 'file'): Promise<Lane | undefined> {
-    if (this.layout === undefined) return undefined;
+    if (this.layout === undefined) return this.router?.of(given);
     const path = this.ownPath(given) ?? (await this.followLinks(given, use !== 'entry'));
     const lane = this.byName(path);
     if (lane !== undefined || use !== 'content' || !path.startsWith('/dev/')) return lane;
