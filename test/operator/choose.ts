@@ -1,7 +1,8 @@
 /** Chooses the next action at random. */
+import { DEADLINE_MS, LATE_MS } from '@incus/drivers/host/lanes/lane.js';
 import type { Seeded } from '../simulation/seeded.js';
 import { chooseOutage } from './outage.js';
-import type { Action, Command } from './script.js';
+import type { Action, Command, Stall } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { Choice, type Host } from './steps/step.js';
 import { Impossible, type State } from './world.js';
@@ -16,6 +17,9 @@ export interface Mix {
   readonly silences: number;
   /** The share of actions during which a member has a wrong time. */
   readonly clockJumps?: number;
+  /** The share of actions during which a disk stalls, and the share of those stalls that outlast the deadline of the lanes. */
+  readonly stalls?: number;
+  readonly longStalls?: number;
   /** The share of rounds that end with the loss of a member while healing is on. */
   readonly outages?: number;
 }
@@ -36,14 +40,27 @@ export function chooseAction(random: Seeded, state: State, host: Host, mix: Mix)
   const members = Object.keys(state.world.members);
   if (mix.clockJumps && random.chance(mix.clockJumps) && first.isUndisturbed !== true && members.length >= 3)
     return { commands: [first], clockJump: chooseClockJump(random, members) };
+  if (mix.stalls && random.chance(mix.stalls) && first.isUndisturbed !== true && members.length >= 3)
+    return { commands, disturbance: chooseStall(random, members, host, mix) };
   const signal = random.chance(mix.kills) ? 'SIGKILL' : random.chance(mix.silences) ? 'SIGSTOP' : undefined;
   // A client waits for its own member without a limit.
   const victims = Object.keys(state.world.members).filter((member) => signal === 'SIGKILL' || commands.every(({ via }) => via !== member));
   // With fewer members, only one of them votes.
   if (signal === undefined || first.isUndisturbed === true || Object.keys(state.world.members).length < 3) return { commands };
-  // Most commands are short, so short delays are more likely.
-  const afterMs = Math.round((host.isReal ? 600 : 150) * random.next() ** 2);
+  const afterMs = chooseDelay(random, host);
   return { commands, disturbance: { signal, member: random.pick(victims), afterMs } };
+}
+
+/** Most commands are short, so short delays are more likely. */
+const chooseDelay = (random: Seeded, host: Host): number => Math.round((host.isReal ? 600 : 150) * random.next() ** 2);
+
+function chooseStall(random: Seeded, members: readonly string[], host: Host, { longStalls = 0 }: Mix): Stall {
+  return {
+    disk: random.pick(['local pools', 'local pools', 'shared pool', 'system disk'] as const),
+    member: random.pick(members),
+    afterMs: chooseDelay(random, host),
+    forMs: (random.chance(longStalls) ? DEADLINE_MS + LATE_MS : 0) + Math.round(3 * LATE_MS * random.next()),
+  };
 }
 
 function chooseCommand(choice: Choice, { without }: Mix): Command {

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import type { TestDaemon } from '../fixtures/daemon.js';
+import { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { markedVma } from '../fixtures/images/foreign-guests.js';
 import { killDnsmasqs } from '../fixtures/mesh-pair.js';
@@ -16,11 +16,10 @@ import { Lists } from './lists.js';
 import { Markers } from './markers.js';
 import { observe } from './observe.js';
 import { MEMBERS, PROXMOX_FILE, REPOSITORY, SHARED_POOL, type World } from './world.js';
+import { Disks } from './disks.js';
 
 export class OperatedCluster {
-  /** The client's working directory, `$PWD` in commands. */
-  private readonly work = mkdtempSync(join(tmpdir(), 'incus-ts-operator-'));
-  private readonly clients = new Clients(this.work);
+  private readonly clients: Clients;
   private readonly lists = new Lists();
   private readonly reported = new Set<string>();
   private readonly apis = new Map<string, Api>();
@@ -32,16 +31,31 @@ export class OperatedCluster {
   private constructor(
     private readonly members: FakeCluster,
     private readonly hosts: Hosts | undefined,
-  ) {}
+    readonly disks: Disks | undefined,
+    /** The client's working directory, `$PWD` in commands. */
+    private readonly work: string,
+  ) {
+    this.clients = new Clients(work);
+  }
 
   get isReal(): boolean {
     return this.hosts !== undefined;
   }
 
-  static async start(isReal: boolean): Promise<OperatedCluster> {
-    const hosts = isReal ? await Hosts.make(MEMBERS.length) : undefined;
-    const members = await (hosts ? FakeCluster.startOn('operator', hosts.all) : FakeCluster.start('operator', MEMBERS.length));
-    const cluster = new OperatedCluster(members, hosts);
+  static async start(isReal: boolean, canStall = false): Promise<OperatedCluster> {
+    const work = mkdtempSync(join(tmpdir(), 'incus-ts-operator-'));
+    mkdirSync(join(work, SHARED_POOL), { mode: 0o711 });
+    const disks = canStall ? await Disks.make(join(work, SHARED_POOL)) : undefined;
+    let hosts: Hosts | undefined;
+    let cluster: OperatedCluster;
+    try {
+      hosts = isReal ? await Hosts.make(MEMBERS.length) : undefined;
+      cluster = new OperatedCluster(await startMembers(hosts, disks), hosts, disks, work);
+    } catch (error) {
+      hosts?.dispose();
+      await disks?.dispose();
+      throw error;
+    }
     await cluster.fill().catch(async (error: unknown) => {
       await cluster.dispose();
       throw error;
@@ -51,7 +65,6 @@ export class OperatedCluster {
 
   private async fill(): Promise<void> {
     chmodSync(this.work, 0o711);
-    mkdirSync(join(this.work, SHARED_POOL), { mode: 0o711 });
     const image = execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), this.work, ...(this.isReal ? [] : ['--fake'])]);
     writeFileSync(join(this.work, PROXMOX_FILE), markedVma());
     const sources = MEMBERS.map((member) => `--member-config ${member}:source=$PWD/${SHARED_POOL}`);
@@ -154,6 +167,7 @@ export class OperatedCluster {
     }
     await this.members.dispose();
     this.hosts?.dispose();
+    await this.disks?.dispose();
     rmSync(this.work, { recursive: true });
   }
 
@@ -161,5 +175,22 @@ export class OperatedCluster {
     const { status, stdout, stderr } = await this.run(member, command);
     if (status !== 0) throw new Error(`incus ${command}: ${stderr}`);
     return stdout;
+  }
+}
+
+async function startMembers(hosts: Hosts | undefined, disks: Disks | undefined): Promise<FakeCluster> {
+  const daemons = MEMBERS.map((member, at) => {
+    const directory = disks?.directoryOf(member) ?? mkdtempSync(`/tmp/incus-ts-operator-${at + 1}-`);
+    chmodSync(directory, 0o711);
+    const daemon = TestDaemon.at(directory, hosts === undefined ? ['--fake'] : [], hosts?.all[at]?.within);
+    daemon.environment = { INCUS_TEST_BLOCKING_CALLS: '1' };
+    return daemon;
+  });
+  try {
+    for (const daemon of daemons) await daemon.launch();
+    return await FakeCluster.form('operator', daemons, hosts?.all);
+  } catch (error) {
+    for (const daemon of daemons) await daemon.discard();
+    throw error;
   }
 }

@@ -3,6 +3,7 @@ import { parseSeed, runSeed } from '../../tools/test/seed.mjs';
 import { Operator, ROUND_STEPS } from './operator.js';
 import { linesOf } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
+import { whyNoStalls } from './disks.js';
 
 const { values } = parseArgs({
   options: {
@@ -12,6 +13,8 @@ const { values } = parseArgs({
     kills: { type: 'string', default: '0.01' },
     silences: { type: 'string', default: '0.01' },
     'clock-jumps': { type: 'string', default: '0.003' },
+    stalls: { type: 'string', default: '0.02' },
+    'long-stalls': { type: 'string', default: '0.2' },
     outages: { type: 'string', default: '0.2' },
     tenants: { type: 'string', default: '0.1' },
     round: { type: 'string', default: String(ROUND_STEPS) },
@@ -24,7 +27,7 @@ const { values } = parseArgs({
 });
 
 function numberOf(
-  name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'outages' | 'tenants' | 'round' | 'shrink',
+  name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'stalls' | 'long-stalls' | 'outages' | 'tenants' | 'round' | 'shrink',
   max: number,
 ): number {
   const value = Number(values[name]);
@@ -36,6 +39,10 @@ const unknown = [...values.without, ...values.only].find((kind) => !(kind in STE
 if (unknown !== undefined) throw new Error(`Unknown kind of step "${unknown}": use one of ${Object.keys(STEP_KINDS).join(', ')}`);
 const isChosen = (kind: string): boolean => !values.without.includes(kind) && (values.only.length === 0 || values.only.includes(kind));
 
+const stalls = numberOf('stalls', 1);
+const obstacle = stalls > 0 ? await whyNoStalls() : undefined;
+if (obstacle !== undefined) console.log(`Stalls are skipped: ${obstacle}`);
+
 const interrupt = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt.abort());
 const seed = values.seed === undefined ? runSeed() : parseSeed(values.seed);
@@ -46,6 +53,8 @@ const { steps, succeeded, findings } = await new Operator({
   kills: numberOf('kills', 1),
   silences: numberOf('silences', 1),
   clockJumps: numberOf('clock-jumps', 1),
+  stalls: obstacle === undefined ? stalls : 0,
+  longStalls: numberOf('long-stalls', 1),
   outages: numberOf('outages', 1),
   tenants: numberOf('tenants', 1),
   roundSteps: Math.max(1, numberOf('round', 1e9)),

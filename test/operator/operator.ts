@@ -89,7 +89,7 @@ export class Operator {
   }
 
   private async playTenants(random: Seeded, seed: number, steps: number): Promise<{ readonly report?: string; readonly writes: number }> {
-    const cluster = (this.cluster ??= await OperatedCluster.start(false));
+    const cluster = (this.cluster ??= await this.startCluster());
     await cluster.clearArchive();
     const round = new TenantRound(cluster, random);
     const finding = await round.run(steps);
@@ -104,7 +104,7 @@ export class Operator {
 
   /** @param restores Whether to restore every snapshot, export and backup before everything is deleted. */
   private async play(next: (state: State, at: number) => Action | undefined, restores = true): Promise<Round> {
-    const cluster = (this.cluster ??= await OperatedCluster.start(this.options.isReal === true));
+    const cluster = (this.cluster ??= await this.startCluster());
     await cluster.clearArchive();
     const session = new Session(cluster);
     const run = (action: Action, list: Action[]): Promise<Finding | undefined> => {
@@ -143,6 +143,11 @@ export class Operator {
     const { script, closing, finding } = shortest;
     const lines = [...[...script, ...closing].flatMap(linesOf), ...(finding?.details ?? [])];
     return [`${finding?.title} (again: --seed ${seed} --steps ${round.script.length})`, ...lines.map((line) => `  ${line}`)].join('\n');
+  }
+
+  private startCluster(): Promise<OperatedCluster> {
+    const { isReal = false, stalls = 0 } = this.options;
+    return OperatedCluster.start(isReal, stalls > 0);
   }
 
   private async discardCluster(): Promise<void> {

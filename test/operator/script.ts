@@ -9,7 +9,18 @@ export interface Command extends Step {
   readonly route?: string;
 }
 
-export interface Disturbance {
+export type Disturbance = Signal | Stall;
+
+export interface Stall {
+  readonly disk: 'local pools' | 'shared pool' | 'system disk';
+  readonly member: string;
+  readonly afterMs: number;
+  readonly forMs: number;
+}
+
+export const nameOf = (disturbance: Disturbance): string => ('disk' in disturbance ? `stalled ${disturbance.disk}` : disturbance.signal);
+
+interface Signal {
   /** After SIGKILL the member starts again at once. After SIGSTOP it continues when the commands have ended. */
   readonly signal: 'SIGKILL' | 'SIGSTOP';
   readonly member: string;
@@ -52,7 +63,7 @@ export function linesOf({ commands, disturbance, clockJump, outage }: Action): s
     return `${via}$ incus ${command} ${redirection} ${at < commands.length - 1 ? '&' : ''}`.replace(/ +/g, ' ').trim();
   });
   if (clockJump !== undefined) lines.push(`  # the clock of ${clockJump.member} is off by ${clockJump.days} days`);
-  return disturbance === undefined
-    ? lines
-    : [...lines, `  # ${disturbance.signal} to ${disturbance.member} after ${disturbance.afterMs} ms`];
+  if (disturbance === undefined) return lines;
+  const duration = 'disk' in disturbance ? `, for ${disturbance.forMs} ms` : '';
+  return [...lines, `  # ${disturbance.member}: ${nameOf(disturbance)} after ${disturbance.afterMs} ms${duration}`];
 }

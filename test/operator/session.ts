@@ -10,7 +10,7 @@ import { MeshCheck } from './mesh/mesh-check.js';
 import { OutageRun } from './outage.js';
 import { type Attempt, certainArchive, ordersOf, predict, wasDue } from './outcomes.js';
 import { matches } from './routes.js';
-import type { Action, Command, Finding, Outage } from './script.js';
+import { type Action, type Command, type Finding, nameOf, type Outage } from './script.js';
 import { emptyArchive, emptyWorld, Impossible, isEmpty, MEMBERS, type State } from './world.js';
 import { duringClockJump } from './clock-jumps.js';
 
@@ -62,7 +62,7 @@ export class Session {
 
     let ran: readonly Ran[] = [];
     const finding = (what: string, details: readonly string[] = []): Finding => ({
-      title: `${action.commands.map(({ kind }) => kind).join(' & ')}${action.disturbance ? `, ${action.disturbance.signal}` : ''}: ${what}`,
+      title: `${action.commands.map(({ kind }) => kind).join(' & ')}${action.disturbance ? `, ${nameOf(action.disturbance)}` : ''}: ${what}`,
       details: [
         ...ran.map(({ reply }) => (reply.status === 0 ? 'Succeeded' : reply.stderr.trim())),
         ...details,
@@ -123,7 +123,7 @@ export class Session {
     if (disturbance === undefined) return running;
     const [ran] = await Promise.all([running, disturb(this.cluster, disturbance, running)]);
     // A member that continues still runs the requests that had reached it. Nothing shows when those without an operation have ended.
-    if (disturbance.signal === 'SIGSTOP' && ran.some(({ result }) => result === 'unknown')) await pause(LATE_REQUEST_MS);
+    if (nameOf(disturbance) !== 'SIGKILL' && ran.some(({ result }) => result === 'unknown')) await pause(LATE_REQUEST_MS);
     await untilIdle(this.cluster, members);
     return Promise.all(
       ran.map(async (one) => {
