@@ -28,7 +28,7 @@ const clone = (from: string, path: string): Promise<void> => cp(from, path, { re
 
 const trees: Trees = {
   clonesAtOnce: false,
-  disk: fileDisk,
+  disk: async (path) => fileDisk(path),
   make,
   makeApart: make,
   copy: (source, path) => clone(sourcePath(source), path),

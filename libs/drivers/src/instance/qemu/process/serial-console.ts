@@ -1,4 +1,5 @@
 import { Duplex, Writable } from 'node:stream';
+import { callbackify } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { CONSOLE_LOG_MAX } from '../../console-log.js';
 import type { ConsoleSession } from '../../sessions.js';
@@ -15,7 +16,7 @@ const UNREAD_MAX = 1024 * 1024;
 export class SerialConsole {
   private readonly clients = new Set<Duplex>();
   private readonly log = new Writable({
-    writev: (parts, done) => void this.append(Buffer.concat(parts.map(({ chunk }) => chunk as Buffer))).then(() => done(), done),
+    writev: (parts, done) => callbackify(() => this.append(Buffer.concat(parts.map(({ chunk }) => chunk as Buffer))))(done),
   });
 
   constructor(
