@@ -5,7 +5,7 @@ import { chooseOutage } from './outage.js';
 import type { Action, Command, Stall } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { Choice, type Host } from './steps/step.js';
-import { Impossible, type State } from './world.js';
+import { Impossible, SHARED_POOL, type State } from './world.js';
 import { chooseClockJump } from './clock-jumps.js';
 
 export interface Mix {
@@ -41,7 +41,7 @@ export function chooseAction(random: Seeded, state: State, host: Host, mix: Mix)
   if (mix.clockJumps && random.chance(mix.clockJumps) && first.isUndisturbed !== true && members.length >= 3)
     return { commands: [first], clockJump: chooseClockJump(random, members) };
   if (mix.stalls && random.chance(mix.stalls) && first.isUndisturbed !== true && members.length >= 3)
-    return { commands, disturbance: chooseStall(random, members, host, mix) };
+    return { commands, disturbance: chooseStall(random, first, members, host, mix) };
   const signal = random.chance(mix.kills) ? 'SIGKILL' : random.chance(mix.silences) ? 'SIGSTOP' : undefined;
   // A client waits for its own member without a limit.
   const victims = Object.keys(state.world.members).filter((member) => signal === 'SIGKILL' || commands.every(({ via }) => via !== member));
@@ -54,10 +54,13 @@ export function chooseAction(random: Seeded, state: State, host: Host, mix: Mix)
 /** Most commands are short, so short delays are more likely. */
 const chooseDelay = (random: Seeded, host: Host): number => Math.round((host.isReal ? 600 : 150) * random.next() ** 2);
 
-function chooseStall(random: Seeded, members: readonly string[], host: Host, { longStalls = 0 }: Mix): Stall {
+/** Prefers the pools and members that the command names. */
+function chooseStall(random: Seeded, { command }: Command, members: readonly string[], host: Host, { longStalls = 0 }: Mix): Stall {
+  const pools = command.includes(SHARED_POOL) ? 'shared pool' : 'local pools';
+  const named = members.filter((member) => command.includes(member));
   return {
-    disk: random.pick(['local pools', 'local pools', 'shared pool', 'system disk'] as const),
-    member: random.pick(members),
+    disk: random.pick([pools, pools, 'shared pool', 'system disk'] as const),
+    member: random.pick(named.length > 0 && random.chance(0.8) ? named : members),
     afterMs: chooseDelay(random, host),
     forMs: (random.chance(longStalls) ? DEADLINE_MS + LATE_MS : 0) + Math.round(3 * LATE_MS * random.next()),
   };
