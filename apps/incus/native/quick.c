@@ -27,6 +27,8 @@
 
 #define READ_MAX (256 * 1024)
 #define INPUT_WAIT_MS 50
+/* With the default of 256 KiB, QuickJS searches for cycles several times while it loads the code. */
+#define FIRST_COLLECTION_BYTES (8 << 20)
 
 extern char **environ;
 static char **node_argv;
@@ -394,6 +396,7 @@ int main(int argc, char **argv) {
     fill_standard_streams();
     if (!is_compiler && !is_for_us(argc, argv)) hand_over();
     JSRuntime *runtime = JS_NewRuntime();
+    JS_SetGCThreshold(runtime, FIRST_COLLECTION_BYTES);
     JSContext *js = JS_NewContext(runtime);
     if (is_compiler) return compile(runtime, js, argv[2], argv[3]);
     signal(SIGPIPE, SIG_IGN);
