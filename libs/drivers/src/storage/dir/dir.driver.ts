@@ -5,9 +5,12 @@ import { DirBackEnd } from './dir-back-end.js';
 import { isShared, SHARED_KEY } from './shared-directory.js';
 import type { SpareOptions } from './spare-clones.js';
 import { admin } from '@incus/api/values/key-rules.js';
+import { readFileSync } from '../../host/lanes/blocking.js';
+
+const idleMs = (): number => Number(readFileSync('/proc/uptime', 'utf8').split(' ')[1]) * 1000;
 
 /** Enough for the images that a small fleet launches in turn. The pause keeps copying out of a burst of launches. */
-const SPARES: SpareOptions = { countMax: 4, quietMs: 250 };
+const SPARES: SpareOptions = { countMax: 4, quietMs: 250, idleMs };
 
 /** Pools that are plain directories, on any file system. */
 export const DIR: StorageDriverDefinition = {

@@ -137,3 +137,21 @@ test('the end of the daemon ends the copy', async () => {
   await spares.settled();
   expect(copier.begun).toBe(1);
 });
+
+test.each([
+  { busyPauses: 0, expected: 1 },
+  { busyPauses: 3, expected: 4 },
+  { busyPauses: 99, expected: 10 },
+])('with CPUs that are busy for $busyPauses pauses, the copy begins after $expected', async ({ busyPauses, expected }) => {
+  let pauses = 0;
+  let idleMs = 0;
+  const sleep = (ms: number): Promise<void> => {
+    if (++pauses > busyPauses) idleMs += ms;
+    return Promise.resolve();
+  };
+  const options = { countMax: 1, quietMs: 1, idleMs: () => idleMs };
+  spares = new SpareClones(staging, copier, trash, { ...clock, sleep }, options, (what) => problems.push(what));
+  spares.prepare('a', use);
+  await until(() => copier.begun === 1);
+  expect(pauses).toBe(expected);
+});

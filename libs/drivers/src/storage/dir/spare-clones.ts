@@ -11,6 +11,8 @@ export interface SpareOptions {
   readonly countMax: number;
   /** Pause after the last launch before a spare is made, in milliseconds: making one must not slow down a burst. */
   readonly quietMs: number;
+  /** Reads the idle time of all CPUs. With it, the pause goes on while they are busy, as with the start of the new instance. */
+  readonly idleMs?: () => number;
 }
 
 /** A spare that is being copied. */
@@ -25,6 +27,11 @@ interface Making {
 
 /** Below this share of free space no spare is made. */
 const FREE_SHARE_MIN = 0.15;
+/** The CPUs are busy if together they were idle for less than this share of a pause. */
+const IDLE_SHARE_MIN = 0.25;
+/** A host that is always busy gets its spares too. */
+const PAUSES_MAX = 10;
+const BUSY_PAUSE_MS = 1_000;
 
 /**
  * Ready-made clones of the images launched last, so that a launch is one rename.
@@ -78,7 +85,7 @@ export class SpareClones implements ImageSpares {
     this.quiet = new AbortController();
     const signal = AbortSignal.any([this.quiet.signal, this.stopped.signal]);
     this.work = this.work
-      .then(() => this.clock.sleep(this.options.quietMs, signal))
+      .then(() => this.untilQuiet(signal))
       .then(() => this.makeAll(signal))
       .catch((error: unknown) => {
         if (!signal.aborted) this.onProblem('Failed to prepare a clone of an image', error);
@@ -104,6 +111,17 @@ export class SpareClones implements ImageSpares {
   /** Resolves when nothing is being made or waited for. */
   settled(): Promise<void> {
     return this.work;
+  }
+
+  private async untilQuiet(signal: AbortSignal): Promise<void> {
+    const { quietMs, idleMs } = this.options;
+    if (idleMs === undefined) return this.clock.sleep(quietMs, signal);
+    for (let pauses = 0; pauses < PAUSES_MAX; pauses++) {
+      const pauseMs = pauses === 0 ? quietMs : BUSY_PAUSE_MS;
+      const before = idleMs();
+      await this.clock.sleep(pauseMs, signal);
+      if (idleMs() - before >= pauseMs * IDLE_SHARE_MIN) return;
+    }
   }
 
   private async makeAll(signal: AbortSignal): Promise<void> {
