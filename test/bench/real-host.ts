@@ -1,6 +1,7 @@
 /** `npm run bench:real-host`: a launch and the first command, beside stock Incus 7.0 on the emulated server of test/real-host. */
 import { execFileSync } from 'node:child_process';
 import { dirname } from 'node:path';
+import { parseArgs } from 'node:util';
 import { newServer, startServer, stopServer } from '../real-host/saved-states.js';
 import { conditionsWhenQuiet, writeResult } from './result-files.mjs';
 
@@ -10,7 +11,9 @@ interface Side {
   readonly incus: string;
 }
 
-const ROUNDS = 9;
+const { values } = parseArgs({ options: { rounds: { type: 'string', default: '9' }, 'no-write': { type: 'boolean' } } });
+const ROUNDS = Number(values.rounds);
+if (!Number.isInteger(ROUNDS) || ROUNDS < 1) throw new Error('--rounds takes a positive number');
 /** The first launch unpacks the image, and the emulator has to translate the code. */
 const WARM_UP_ROUNDS = 2;
 const POOLS = { dir: 'default', btrfs: 'btrfs' };
@@ -30,8 +33,11 @@ const median = (times: readonly number[]): number => times.toSorted((a, b) => a 
 const server = newServer();
 try {
   await startServer(server, 'initialized');
-  await startStock();
-  for (const { incus } of [ours, stock]) await server.ok(`${incus} storage create btrfs btrfs size=1GiB`);
+  // A kept server may be prepared already.
+  if ((await server.run('systemctl is-active stock')).status !== 0) {
+    await startStock();
+    for (const { incus } of [ours, stock]) await server.ok(`${incus} storage create btrfs btrfs size=1GiB`);
+  }
   // Each launch checks it.
   const conditions = await conditionsWhenQuiet({ hasApparmor: true });
   const rows = [];
