@@ -5,6 +5,7 @@
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
+import { callbackify } from 'node:util';
 import { Locks } from '@incus/base/locks.js';
 import { ifPresent } from '../host/files/if-present.js';
 import { constants, mkdir, open, readdir, rm, stat, truncate } from '../host/lanes/files.js';
@@ -79,11 +80,11 @@ export function recordingTo(path: string, room: string | undefined): Writable {
     await file.writeFile(chunk.subarray(0, kept));
     if (isCut) await file.writeFile(CUT_NOTICE);
   };
-  const close = async (): Promise<void> => (await opened).close();
+  const close = callbackify(async () => (await opened).close());
   return new Writable({
-    construct: (done) => void opened.then(() => done(), done),
-    writev: (parts, done) => void append(Buffer.concat(parts.map(({ chunk }) => chunk as Buffer))).then(() => done(), done),
-    destroy: (error, done) => void close().then(() => done(error), done),
+    construct: callbackify(async (): Promise<void> => void (await opened)),
+    writev: callbackify((parts: readonly { readonly chunk: Buffer }[]) => append(Buffer.concat(parts.map(({ chunk }) => chunk)))),
+    destroy: (error, done) => close((failure) => done(error ?? failure)),
   });
 }
 
