@@ -4,6 +4,7 @@ import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { DescriptionKeeper } from '../exports/description-keeper.js';
 import { InstanceUpdateService } from './instance-update.service.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
+import { ConfigChecks } from '../admission/config-checks.js';
 
 const COUNT = 24;
 
@@ -36,6 +37,15 @@ test('a changed profile key does not wait for the lock of a stopped instance', a
   const { error } = await slice.ask('PATCH', '/1.0/profiles/default', { config: { 'user.a': '1' } });
   release();
   expect([error, locks.mock.calls]).toEqual(['', []]);
+});
+
+test('a profile changes although one of its instances is deleted during the checks', async () => {
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: 'brief', source: { type: 'none' } }))).toBe('');
+  jest.spyOn(ConfigChecks.prototype, 'raw').mockImplementationOnce(async () => {
+    await slice.outcome(await slice.ask('DELETE', '/1.0/instances/brief'));
+  });
+  await slice.ok('PATCH', '/1.0/profiles/default', { config: { 'user.a': '2' } });
+  expect((await slice.ask('GET', '/1.0/instances/brief')).error).toContain('not found');
 });
 
 test('a changed device reaches every instance, but not all at the same time', async () => {

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import type { ProfilePut } from '@incus/api/projects/profile.js';
-import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ProfileRecord } from '@incus/db/repositories/projects/profiles.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
@@ -57,9 +57,10 @@ export class InstanceProfileUsers implements ProfileUsers {
   async profileChanging(caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
     const content = { project: profile.project, name: profile.name, config: put.config, devices: put.devices };
     const users = await this.store.read((view) =>
-      profile.usedBy.map(({ project, instance }) => {
-        const before = getInstance(view, project, instance);
-        return { before, after: withProfile(before, content) };
+      profile.usedBy.flatMap(({ project, instance }) => {
+        // It may have been deleted since. After a rename, the commit finds an unknown user and the change starts again.
+        const before = findInstance(view, project, instance);
+        return before === undefined ? [] : [{ before, after: withProfile(before, content) }];
       }),
     );
     const together = users
