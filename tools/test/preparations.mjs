@@ -39,5 +39,5 @@ export const PREPARATIONS = [
   { name: 'real host', needs: ['test packages'], installs: ['mmdebstrap', 'e2fsprogs'] },
   { name: 'packages of 0.3.0', needs: ['previous release', 'packaged Node'] },
   { name: 'Ansible', needs: ['test packages'] },
-  { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3'] },
+  { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3', 'strace'] },
 ];
