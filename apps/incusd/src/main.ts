@@ -301,9 +301,9 @@ async function nameProcess(log: Log): Promise<void> {
   await writeFile('/proc/self/comm', 'incusd').catch((error: unknown) => log.warn({ err: error }, 'could not set the process name'));
 }
 
-/** A daemon on fake drivers may have no sidecar. */
-async function openLanes({ paths }: Settings): Promise<void> {
-  if (!existsSync(paths.sidecar)) return;
+/** A daemon on fake drivers may have no sidecar, or a test may watch its calls of `node:fs`. */
+async function openLanes({ paths, fake }: Settings): Promise<void> {
+  if (fake && (process.env['INCUS_FAKE_LANES'] === '0' || !existsSync(paths.sidecar))) return;
   lanes.hasStarted = false;
   await lanes.open({
     sidecar: paths.sidecar,

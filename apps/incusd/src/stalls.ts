@@ -1,22 +1,37 @@
 /** Keeps what all pools share, such as lists, slots and loops, from waiting for one stalled disk (decision 90). */
 import type { Fault } from '@incus/base/fault.js';
-import { isLaneFault, LATE_MS, type Lane } from '@incus/drivers/host/lanes/lane.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { isLaneFault, LATE_MS, type Lane, type LaneName } from '@incus/drivers/host/lanes/lane.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 
-/** A pool or a path of the host, as in a disk device. */
+/** A pool, a volume in it, or a path of the host. */
 export interface Disk {
   readonly pool?: string;
+  readonly project?: string;
+  readonly name?: string;
   readonly source?: string;
 }
 
-type Devices = Readonly<Record<string, Readonly<Record<string, string>>>>;
-
-export const disksOf = (instance: { readonly expandedDevices: Devices } | undefined): Disk[] =>
-  Object.values(instance?.expandedDevices ?? {}).filter((device) => device['type'] === 'disk');
+export function disksOf(instance: Pick<InstanceRecord, 'project' | 'name' | 'expandedDevices'> | undefined): Disk[] {
+  if (instance === undefined) return [];
+  return Object.values(instance.expandedDevices).flatMap(({ type, pool, source }): Disk[] => {
+    if (type !== 'disk') return [];
+    if (!pool) return [{ source }];
+    if (!source) return [{ pool, project: instance.project, name: instance.name }];
+    // A project may use the volumes of the default project.
+    return [instance.project, 'default'].map((project) => ({ pool, project, name: source.split('/', 1)[0] }));
+  });
+}
 
 export const hostPathOf = ({ pool, source }: Disk): string | undefined => (!pool && source?.startsWith('/') ? source : undefined);
 
-export function isOn(disk: Disk, { kind, name }: Lane): boolean {
+function isVolume({ pool, project, name }: Disk, path: string): boolean {
+  const [parent, , diskName] = path.split('/');
+  return parent === pool && (diskName === `${project}_${name}` || (project === 'default' && diskName === name));
+}
+
+export function isOn(disk: Disk, { kind, name }: LaneName): boolean {
+  if (kind === 'volume' && disk.pool) return isVolume(disk, name);
   const path = hostPathOf(disk);
   const own = path === undefined ? { kind: 'pool', name: disk.pool } : lanes.lastOf(path);
   return kind !== 'system' && own?.kind === kind && own.name === name;
@@ -83,11 +98,11 @@ export function untilAnswering(disks: readonly Disk[]): Promise<void> {
 }
 
 /** For a figure that a list can do without. @returns Undefined if the pool is late */
-export async function ifAnswering<T>(pool: string, read: () => Promise<T>): Promise<T | undefined> {
-  if (silenceOf([{ pool }]) !== undefined) return undefined;
+export async function ifAnswering<T>(disk: Disk & { readonly pool: string }, read: () => Promise<T>): Promise<T | undefined> {
+  if (silenceOf([disk]) !== undefined) return undefined;
   try {
     // The pool's own lane probes during the wait. A volume with a file system of its own can be late alone.
-    return await untilLate([{ pool }], lanes.ofPool(pool)?.unlessSilent(LATE_MS, read) ?? read());
+    return await untilLate([disk], lanes.ofPool(disk.pool)?.unlessSilent(LATE_MS, read) ?? read());
   } catch (error) {
     if (isLaneFault(error)) return undefined;
     throw error;

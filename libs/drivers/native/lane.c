@@ -33,7 +33,7 @@
 #define SOCKET_BYTES (1024 * 1024)
 
 struct step_head {
-	uint32_t id, size;
+	uint32_t id, size, is_change;
 };
 
 struct call_head {
@@ -53,6 +53,7 @@ static atomic_int idle_threads = 1;
 static pthread_once_t locked = PTHREAD_ONCE_INIT;
 static const char *lock_path;
 static off_t lock_byte;
+static atomic_int lock_fd = -1, running_changes;
 
 static void await_predecessor(void)
 {
@@ -63,8 +64,17 @@ static void await_predecessor(void)
 		return;
 	/* If a full disk has no room for the file, no predecessor has locked it. */
 	fd = open(lock_path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	lock_fd = fd;
 	while (fd >= 0 && fcntl(fd, F_OFD_SETLKW, &lock) < 0 && errno == EINTR)
 		;
+}
+
+/* A thread that waits for the disk keeps the descriptors open. If it only reads, the successor need not wait for it. */
+static void __attribute__((noreturn)) end_with_daemon(void)
+{
+	if (running_changes == 0 && lock_fd >= 0)
+		close(lock_fd);
+	_exit(0);
 }
 
 static void receive(void *buffer, size_t size)
@@ -75,7 +85,7 @@ static void receive(void *buffer, size_t size)
 		if (count > 0)
 			done += (size_t)count;
 		else if (count == 0 || errno != EINTR)
-			_exit(0);
+			end_with_daemon();
 	}
 }
 
@@ -172,11 +182,13 @@ static void *serve(void *is_main)
 		if (step == NULL)
 			fail("memory");
 		receive(step, size);
+		running_changes += head.is_change != 0;
 		pthread_mutex_unlock(&reading);
 		if (--idle_threads == 0)
 			add_thread();
 		pthread_once(&locked, await_predecessor);
 		run_step(head.id, step, step + size);
+		running_changes -= head.is_change != 0;
 		free(step);
 		if (is_main == NULL && idle_threads >= IDLE_THREADS_MAX)
 			return NULL;

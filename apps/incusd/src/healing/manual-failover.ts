@@ -36,6 +36,8 @@ export class ManualFailover {
       const found = getInstance(view, caller.project, name);
       checkTarget(view, caller, member);
       const node = getNode(view, found.location);
+      if (this.peers.isStalled(node) && this.peers.silentMs(node.identity?.member ?? '') === 0)
+        throw new Fault('unavailable', `The system disk of member "${node.name}" has just stalled, and may recover. Try again in 15 s`);
       const isReachable = this.peers.isReachable(node);
       const plan = planReplication(view, found, isSharedPool);
       const chosen = this.failovers.choose(view, plan, { member: member || undefined, isLost: !isReachable });

@@ -56,7 +56,7 @@ export class JobClaims {
   inSlot<T>({ repository, subject }: Job, signal: AbortSignal, work: () => Promise<T>, isRequested = false): Promise<T> {
     const slots = (): number => jobsAtOnce(this.store.readNow((view) => findBackupRepository(view, repository.name)) ?? repository);
     const order = { owner: subject?.project ?? '', signal, isUrgent: isRequested, queue: { key: repository.id, slots } };
-    return this.scheduler.run('backupJob', { ...order, disks: subject === undefined ? [] : [{ pool: subject.pool }] }, work);
+    return this.scheduler.run('backupJob', { ...order, disks: subject === undefined ? [] : [subject] }, work);
   }
 
   /** Whether a member has claimed the job, and may still be at work. */

@@ -111,7 +111,8 @@ export class S3Process implements BucketServer {
     const confirmed = this.calls.call(order).then(() => true);
     // A kill would not end the calls of a stalled pool, and would break the connections to all others.
     const waitsForPool = (): boolean =>
-      order.do === 'close' && lanes.silent.some(({ kind, name }) => kind === 'pool' && order.id.startsWith(`${name}/`));
+      order.do === 'close' &&
+      lanes.silent.some(({ kind, name }) => (kind === 'pool' || kind === 'volume') && order.id.startsWith(`${name.split('/', 1)[0]}/`));
     while ((await within(ORDER_MS, confirmed)) === undefined)
       if (!waitsForPool()) throw new Error(`It did not answer in ${ORDER_MS / 1000} s`);
   }

@@ -34,7 +34,7 @@ export class MemberStateService {
   /** Empty for a pool whose servers do not answer. */
   private async poolState(pool: string): Promise<[string, StoragePoolState][]> {
     try {
-      const state = await ifAnswering(pool, () => this.pools.resources(pool));
+      const state = await ifAnswering({ pool }, () => this.pools.resources(pool));
       return state === undefined ? [] : [[pool, state]];
     } catch (error) {
       if (error instanceof Fault && error.kind === 'unavailable') return [];

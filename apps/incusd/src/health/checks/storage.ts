@@ -63,7 +63,7 @@ export const pools: Check = ofEachMember(({ pools: all, stalls = [] }, { name: m
 ]);
 
 function stallFinding({ kind, name, silentMs, instances, instanceCount }: StallFacts, member: string): Finding {
-  const subject = `${kind === 'pool' ? 'Storage pool' : 'The storage at'} ${quote(name)}`;
+  const subject = `${kind === 'pool' || kind === 'volume' ? `Storage ${kind}` : 'The storage at'} ${quote(name)}`;
   const more = instanceCount > instances.length ? ` and ${instanceCount - instances.length} more` : '';
   const users = `. Instances on it: ${instances.map((one) => named(one.name, one.project)).join(', ')}${more}`;
   return {

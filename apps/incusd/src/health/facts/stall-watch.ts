@@ -73,9 +73,7 @@ export class StallWatch {
   /** The system disk has a check of its own. */
   read(): StallFacts[] {
     const stalled = lanes.silent.filter(({ state, kind }) => state === 'stalled' && kind !== 'system' && kind !== 'guest');
-    // A pool has further lanes for its mounted volumes.
-    const longest = new Map(stalled.toSorted((a, b) => a.silentMs - b.silentMs).map((lane) => [lane.name, lane]));
-    return [...longest.values()].map((lane) => {
+    return stalled.map((lane) => {
       const users = this.instances(this.store).filter(({ disks }) => disks.some((disk) => isOn(disk, lane)));
       const instances = users.slice(0, NAMED_MAX).map(({ project, name }) => ({ project, name }));
       return { kind: lane.kind, name: lane.name, silentMs: lane.silentMs, instances, instanceCount: users.length };

@@ -5,6 +5,7 @@ import { atOnce } from '@incus/base/at-once.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../access/caller.js';
 import type { ProfileContent } from '../../member/internal-calls.js';
@@ -15,11 +16,13 @@ import { StoreOf } from '../../store.port.js';
 import { InstanceUpdateService } from './instance-update.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { disksOf, silenceOf, untilAnswering, untilLate } from '../../stalls.js';
+import { until } from '../../deadline.js';
 
 /** The member that sends the request has committed the change, so this replica receives it soon. */
 const CATCH_UP_MS = 10_000;
 /** Includes some seconds of waiting for busy instances. */
 const FOLLOW_MS = 60_000;
+const STALL_POLL_MS = 1_000;
 /** An update mostly waits for the database and for other programs. */
 const UPDATES_AT_ONCE = 16;
 
@@ -97,10 +100,24 @@ export class ProfileRollout {
     }
   }
 
+  private async applyAfterStall(node: NodeRecord, body: { readonly profile: ProfileContent; readonly ids: number[] }): Promise<void> {
+    await until(() => !this.peers.isStalled(node) || !this.peers.isUp(node), Infinity, STALL_POLL_MS);
+    const failures = await this.peers.call(node, 'followProfile', body, { timeoutMs: FOLLOW_MS });
+    if (failures.length > 0) throw new Fault('internal', failures.join(''));
+  }
+
   /** An offline member is skipped: its instances read the new profile at their next start. */
   private async applyOnPeer(caller: Caller, nodeId: number, former: ProfileContent, users: readonly InstanceRecord[]): Promise<string[]> {
     const node = this.peers.find(nodeId);
+    const body = { profile: former, ids: users.map((user) => user.id) };
     const skip = (): string[] => {
+      if (node !== undefined && this.peers.isUp(node) && this.peers.isStalled(node)) {
+        caller.warn?.(`The disk of member ${quote(node.name)} does not answer. Its instances get the changed profile when it does`);
+        this.applyAfterStall(node, body).catch((err: unknown) =>
+          this.log.error({ err, member: node.name }, 'could not apply a changed profile'),
+        );
+        return [];
+      }
       this.log.warn(
         { member: node?.name, profile: former.name },
         'instances of an offline member get a changed profile at their next start',
@@ -109,7 +126,6 @@ export class ProfileRollout {
       return [];
     };
     if (node === undefined || !this.peers.isReachable(node)) return skip();
-    const body = { profile: former, ids: users.map((user) => user.id) };
     return (
       this.peers
         .unlessStalled(node, this.peers.call(node, 'followProfile', body, { timeoutMs: FOLLOW_MS }))

@@ -85,7 +85,7 @@ export class ReplicaSweeper {
       const { driver, spec } = this.mounts.usable(pool);
       const { replicas } = driver;
       if (replicas === undefined || isSharedPool(spec)) continue;
-      const listed = await ifAnswering(pool, () => replicas.list(spec));
+      const listed = await ifAnswering({ pool }, () => replicas.list(spec));
       if (listed === undefined) isComplete = false;
       for (const tree of listed ?? []) {
         const name = parseReplicaName(tree.diskName);

@@ -98,7 +98,7 @@ export class StorageVolumesService {
         throw explainMissing(view, caller, named, cause);
       }
     });
-    const used = await ifAnswering(volume.pool, () => {
+    const used = await ifAnswering(volume, () => {
       const { driver, spec } = this.mounts.usable(volume.pool);
       return driver.volumes.usageBytes(spec, refOf(volume));
     });

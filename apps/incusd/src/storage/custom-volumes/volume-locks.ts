@@ -27,8 +27,10 @@ export interface VolumeLockOptions extends LockDeadline {
 
 const keyOf = ({ pool, project, type, name }: Locked): string => [pool, project, type, name].join('/');
 
-const waitFor = ({ pool, name }: Locked, deadline: LockDeadline): LockWait =>
-  lockWait({ ...deadline, disks: () => [{ pool }] }, () => conflict(`Volume "${name}" is busy with a backup or another operation`));
+const waitFor = ({ pool, project, name }: Locked, deadline: LockDeadline): LockWait =>
+  lockWait({ ...deadline, disks: () => [{ pool, project, name }] }, () =>
+    conflict(`Volume "${name}" is busy with a backup or another operation`),
+  );
 
 /**
  * Serializes the changes of a custom volume and its snapshots. Taking a lock recovers the volume's pending changes, and fails if the volume

@@ -76,8 +76,10 @@ export class Exports {
         description: kind.texts.create,
         run: async (operation, signal) => {
           try {
-            await this.operations.scheduler.run('archive', { owner: caller.project, signal, disks: [{ pool: kind.pool(owner) }] }, () =>
-              this.make(caller, kind, owner.id, { ...post, name }, operation, signal),
+            await this.operations.scheduler.run(
+              'archive',
+              { owner: caller.project, signal, disks: [{ ...owner, pool: kind.pool(owner) }] },
+              () => this.make(caller, kind, owner.id, { ...post, name }, operation, signal),
             );
           } catch (error) {
             throw faultFrom(kind.texts.failure, error);

@@ -66,7 +66,9 @@ export class StreamedExports {
     requireCompression(wanted.compression);
     const run = (operation: Operation, signal: AbortSignal): Promise<void> =>
       this.operations.scheduler
-        .run('exportStream', { owner: caller.project, signal, disks: [{ pool: kind.pool(order.owner) }] }, () => work(operation, signal))
+        .run('exportStream', { owner: caller.project, signal, disks: [{ ...order.owner, pool: kind.pool(order.owner) }] }, () =>
+          work(operation, signal),
+        )
         .catch((error: unknown) => {
           const isCancel = signal.aborted && !(error instanceof Fault);
           throw faultFrom(kind.texts.failure, isCancel ? new Fault('unavailable', 'The backup was cancelled', EVERYDAY) : error);

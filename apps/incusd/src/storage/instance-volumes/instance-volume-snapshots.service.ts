@@ -199,7 +199,7 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
     // A list of all instances must not fail for one pool.
     if (!this.mounts.isUsable(volume.pool)) return undefined;
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return ifAnswering(volume.pool, () => driver.volumes.usageBytes(spec, snapshotRef(volume, snapshot)));
+    return ifAnswering(volume, () => driver.volumes.usageBytes(spec, snapshotRef(volume, snapshot)));
   }
 
   private row(view: View, volume: InstanceVolume, snapshot: string): StorageVolumeSnapshotRecord | undefined {

@@ -275,7 +275,7 @@ export class InstanceVolumesService implements InstanceVolumes {
 
   async usageBytes(volume: InstanceVolume): Promise<number | undefined> {
     const { driver, spec } = this.mounts.usable(volume.pool);
-    return ifAnswering(volume.pool, () => driver.volumes.usageBytes(spec, refOf(volume)));
+    return ifAnswering(volume, () => driver.volumes.usageBytes(spec, refOf(volume)));
   }
 
   async delegate(key: VolumeKey): Promise<string | undefined> {

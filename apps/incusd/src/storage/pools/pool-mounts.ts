@@ -39,6 +39,8 @@ export class PoolMounts {
   /** The pools whose mount has begun and not ended. */
   private readonly mounting = new Set<string>();
   private onMounted = (_pool: string): void => undefined;
+  /** The pools for whose mount the start has not waited. */
+  private readonly overdue = new Set<string>();
   private hasMetStall = false;
   private unwatch: (() => void) | undefined;
   private readonly retries = new Loop(
@@ -205,7 +207,9 @@ export class PoolMounts {
     if (pool.status !== 'Created' || pool.localStatus !== 'Created' || this.mounting.has(pool.name)) return;
     this.mounting.add(pool.name);
     const ended = this.mountNow(pool).then(() => this.mounting.delete(pool.name));
-    if (!(await within(MOUNT_MS, ended))) this.setUnavailable(pool.name, `Its mount has not ended after ${MOUNT_MS / 1000} s`);
+    if (await within(MOUNT_MS, ended)) return;
+    this.setUnavailable(pool.name, `Its mount has not ended after ${MOUNT_MS / 1000} s`);
+    this.overdue.add(pool.name);
   }
 
   private async mountNow(pool: StoragePoolRecord): Promise<void> {
@@ -228,6 +232,7 @@ export class PoolMounts {
     this.onMounted = onMounted;
     this.unwatch ??= lanes.watch(({ state, kind }) => void (state === 'answering' && kind !== 'guest' && this.retries.now()));
     // A disk may have come back during the start.
+    for (const name of this.overdue) if (this.isUsable(name)) onMounted(name);
     if (this.hasMetStall) void this.retries.now();
     else this.retryLater();
   }

@@ -23,7 +23,7 @@ export class UnpackedImagesService implements UnpackedImages {
    */
   async remove(fingerprint: string): Promise<void> {
     for (const pool of this.mounts.names) {
-      if (await ifAnswering(pool, () => this.removeFrom(pool, fingerprint).then(() => true))) continue;
+      if (await ifAnswering({ pool }, () => this.removeFrom(pool, fingerprint).then(() => true))) continue;
       this.removeLater(pool, fingerprint).catch((err: unknown) =>
         this.log.warn({ err, pool, fingerprint }, 'could not remove an unpacked image'),
       );

@@ -31,13 +31,13 @@ test.each([
   expect(changes).toEqual([true]);
 });
 
-test('writes of 3 s begin no stall, and end none', async () => {
+test('writes of 3 s begin no stall, and end one: a slow member must not be fenced', async () => {
   const states: boolean[] = [];
   for (writeMs of [3_000, 8_000, 3_000, 30]) {
     await pass(30, 1);
     states.push(watch.isStalled);
   }
-  expect(states).toEqual([false, true, true, false]);
+  expect(states).toEqual([false, true, false, false]);
   expect(changes).toEqual([true, false]);
 });
 

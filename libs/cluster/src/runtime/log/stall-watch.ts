@@ -7,6 +7,8 @@ import type { LogIndex } from '../../ports/replicated-log.js';
 const STALLED_MS = 5_000;
 /** The stall ends with a write that is faster than this, so a dying disk does not come and go. */
 const RECOVERED_MS = 2_000;
+/** It also ends after so many writes in a row that are only slow: such a member works, and must not be fenced. */
+const SLOW_ANSWERS = 2;
 const IDLE_PAUSE_MS = 10_000;
 /** Between probes while entries wait or the disk is stalled. */
 const PAUSE_MS = 500;
@@ -27,6 +29,7 @@ export class StallWatch {
   private probing: Promise<void> | undefined;
   /** Since the running probe began, or since the last one ended. */
   private elapsedMs = 0;
+  private answers = 0;
   private checkedAtMs = performance.now();
   private before = { applied: 0, last: 0 };
 
@@ -66,7 +69,8 @@ export class StallWatch {
     const tookMs = this.elapsedMs;
     this.elapsedMs = 0;
     this.probing = undefined;
-    if (tookMs < RECOVERED_MS) this.setStalled(false);
+    this.answers = tookMs < STALLED_MS ? this.answers + 1 : 0;
+    if (tookMs < RECOVERED_MS || this.answers >= SLOW_ANSWERS) this.setStalled(false);
   }
 
   private setStalled(isStalled: boolean): void {

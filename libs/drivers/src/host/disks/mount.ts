@@ -56,7 +56,12 @@ export async function mountFileSystem(source: string, path: string, type: string
 
 /** Takes off what is mounted at a path: at once where nobody is in the way, so that it is free when this resolves. */
 export async function unmountFileSystem(path: string): Promise<void> {
-  if ((await inLaneOf(path, unmounting(path))) || (await inLaneOf(path, unmounting(path, MNT_DETACH)))) return;
+  try {
+    if ((await inLaneOf(path, unmounting(path))) || (await inLaneOf(path, unmounting(path, MNT_DETACH)))) return;
+  } catch (error) {
+    // The program can also take off a file system whose lane is closed.
+    if (!isLaneFault(error)) throw error;
+  }
   await runOk(['umount', '--lazy', '--no-canonicalize', '--', path]);
 }
 

@@ -90,7 +90,7 @@ export const NO_OUTPUT = Buffer.alloc(0);
 export const traitsOf = ({ kind }: Call): Traits => KINDS[kind];
 
 const NUMBER_OF_KIND = new Map(Object.keys(KINDS).map((kind, index) => [kind, index]));
-const STEP_HEAD_BYTES = 8;
+const STEP_HEAD_BYTES = 12;
 const CALL_HEAD_BYTES = 40;
 
 /** @throws TypeError for a path that the kernel would cut short */
@@ -101,7 +101,8 @@ export function encodeStep(id: number, calls: readonly Call[]): Buffer {
   );
   const step = Buffer.allocUnsafe(STEP_HEAD_BYTES + size);
   step.writeUInt32LE(id, 0);
-  let at = step.writeUInt32LE(size, 4);
+  step.writeUInt32LE(size, 4);
+  let at = step.writeUInt32LE(calls.every((call) => traitsOf(call).reads) ? 0 : 1, 8);
   for (const call of calls) at = encodeCall(call, step, at);
   return step;
 }

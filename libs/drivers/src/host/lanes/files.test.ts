@@ -6,9 +6,11 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { execFileSync } from 'node:child_process';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { writeSync } from 'node:fs';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { dataRanges } from '../files/data-ranges.js';
 import { findSidecar } from '../programs/sidecar-path.js';
+import { libc } from '../libc.js';
 import * as files from './files.js';
 import { isLaneFault } from './lane.js';
 import { lanes } from './lanes.js';
@@ -99,6 +101,16 @@ test('streams and open files carry large and sparse content', async () => {
   expect(await file.lend((fd) => fs.readlink(`/proc/self/fd/${fd}`))).toBe(path);
   await file.close();
   await expect(file.stat()).rejects.toMatchObject({ code: 'EBADF' });
+});
+
+test('a file is lent with its position where descriptors may not be taken', async () => {
+  const path = join(pool, 'state');
+  const file = await files.open(path, files.constants.O_WRONLY | files.constants.O_CREAT | files.constants.O_NOFOLLOW);
+  await file.writeFile('header ');
+  jest.spyOn(libc(), 'takeDescriptor').mockReturnValueOnce(-1);
+  await file.lend((fd) => writeSync(fd, 'memory'));
+  await file.close();
+  expect(await files.readFile(path, 'utf8')).toBe('header memory');
 });
 
 test('a step ends at its first failure, and names that call', async () => {

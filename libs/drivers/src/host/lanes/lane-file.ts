@@ -1,4 +1,4 @@
-import { type BigIntStats, close, type Stats } from 'node:fs';
+import { type BigIntStats, close, constants as fileConstants, open, readFileSync, type Stats } from 'node:fs';
 import { constants } from 'node:os';
 import { promisify } from 'node:util';
 import { libc } from '../libc.js';
@@ -11,6 +11,7 @@ import { decodeStats } from './results.js';
 const CHUNK_BYTES = 256 * 1024;
 /** FALLOC_FL_KEEP_SIZE and FALLOC_FL_PUNCH_HOLE. */
 const PUNCH_HOLE = 3;
+const SEEK_SET = 0;
 const OWN_POSITION = -1;
 
 interface Descriptor {
@@ -147,9 +148,7 @@ export class LaneFile implements FileHandle {
   }
 
   async lend<T>(pass: (fd: number) => T | Promise<T>): Promise<T> {
-    const { helper, fd } = this.descriptor;
-    const copy = this.closing !== undefined || helper.hasEnded ? -constants.errno.EBADF : libc().takeDescriptor(helper.pid, fd);
-    if (copy < 0) throw errorOf(-copy, { kind: 'open', path: this.path });
+    const copy = await this.copy();
     try {
       return await pass(copy);
     } finally {
@@ -161,6 +160,18 @@ export class LaneFile implements FileHandle {
   close(): Promise<void> {
     forgotten.unregister(this);
     return (this.closing ??= Promise.allSettled(this.pending).then(() => closeInLane(this.descriptor)));
+  }
+
+  private async copy(): Promise<number> {
+    const { helper, fd } = this.descriptor;
+    if (this.closing !== undefined || helper.hasEnded) throw errorOf(constants.errno.EBADF, { kind: 'open', path: this.path });
+    const taken = libc().takeDescriptor(helper.pid, fd);
+    if (taken >= 0) return taken;
+    // With kernel.yama.ptrace_scope=3 not even root may take it.
+    const [, position, flags = ''] = /^pos:\s+(\d+)\nflags:\s+(\d+)/.exec(readFileSync(`/proc/${helper.pid}/fdinfo/${fd}`, 'utf8')) ?? [];
+    const reopened = await promisify(open)(this.path, Number.parseInt(flags, 8) & ~fileConstants.O_NOFOLLOW);
+    libc().seek(reopened, Number(position), SEEK_SET);
+    return reopened;
   }
 
   private async fallocate(mode: number, at: number, bytes: number): Promise<boolean> {

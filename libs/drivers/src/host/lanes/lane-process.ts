@@ -34,7 +34,7 @@ export class LaneProcess {
     // The missing pid reports it.
     child.on('error', () => undefined);
     if (child.pid === undefined)
-      throw new Fault('unavailable', `Failed to start ${program}. Check the limits for processes and open files`);
+      throw new Fault('unavailable', `Failed to start ${program}. Check the limits for processes and open files`, { lane: 'ended' });
     this.pid = child.pid;
     // Node's own socket would allocate a buffer for each read.
     const pipe = child.stdio[3] as Socket & { _handle: unknown };

@@ -17,8 +17,8 @@ const TICK_MS = 500;
 const PROOF_MS = 1_000;
 
 export interface LaneName {
-  readonly kind: 'system' | 'pool' | 'mount' | 'device' | 'guest';
-  /** The name of a pool, the ID of a guest's process, or a path. */
+  readonly kind: 'system' | 'pool' | 'volume' | 'mount' | 'device' | 'guest';
+  /** The name of a pool, the ID of a guest's process, or a path. That of a volume begins with its pool: `hdd/containers/web`. */
   readonly name: string;
 }
 
@@ -61,6 +61,7 @@ const onlyReads = ({ calls, onLateAnswer }: Task): boolean => onLateAnswer !== u
 const TITLES: Readonly<Record<LaneName['kind'], (name: string) => string>> = {
   system: () => 'The system disk',
   pool: (name) => `Storage pool "${name}"`,
+  volume: (name) => `Storage volume "${name}"`,
   mount: (name) => `The file system at "${name}"`,
   device: (name) => `The device "${name}"`,
   guest: () => 'A file system of the instance',

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { realpath, stat } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import { invariant } from '@incus/base/invariant.js';
 import { DEADLINE_MS, type Helper, isLaneFault, Lane, type LaneName, type LaneOptions } from './lane.js';
 import { LaneProcess } from './lane-process.js';
@@ -38,7 +38,7 @@ const isBelow = (path: string, directory: string): boolean => path.startsWith(di
 
 /** There may be thousands of volumes, guests and devices. They share processes, in which each has its own threads. */
 function helperKey(key: string, { kind, name }: LaneName): string {
-  if (kind === 'pool') return `pool ${name}`;
+  if (kind === 'pool' || kind === 'volume') return `pool ${name.split('/', 1)[0]}`;
   return kind === 'mount' ? key : kind;
 }
 
@@ -163,7 +163,8 @@ export class Lanes {
   private inPool(name: string, path: string): Lane | undefined {
     const { mountPoint = '', device } = mountOf(path) ?? {};
     if (this.poolOf(dirname(mountPoint)) === undefined) return this.ofPool(name);
-    return this.lane(`volume ${device} ${mountPoint}`, { kind: 'pool', name, probed: mountPoint });
+    const volume = relative(this.layout?.real.get(this.layout.pools) ?? '', mountPoint);
+    return this.lane(`volume ${device} ${volume}`, { kind: 'volume', name: volume, probed: mountPoint });
   }
 
   private ofProcess(path: string): Lane | undefined {
@@ -194,7 +195,7 @@ export class Lanes {
       walked = join(walked, name);
       if (index === names.length - 1 && !followsLast) break;
       const lane = this.byName(walked);
-      if (lane === undefined || lane.kind === 'pool') break;
+      if (lane === undefined || lane.kind === 'pool' || lane.kind === 'volume') break;
       if (lane.kind !== 'system' && lane.state !== 'answering') return walked;
       const target = await this.targetOf(walked, lane);
       if (target === '' || followed === LINKS_MAX) continue;
@@ -230,7 +231,7 @@ export class Lanes {
     const known = this.lanes.get(key);
     if (known !== undefined) return known;
     const helper = helperKey(key, about);
-    const isDisk = about.kind === 'pool' || about.kind === 'mount';
+    const isDisk = ['pool', 'volume', 'mount'].includes(about.kind);
     const lane = new Lane({
       ...about,
       helper: () => this.helperOf(helper, isDisk),

@@ -75,11 +75,11 @@ export const change = {
     place: [path],
     direct: () => fs.truncate(path, size),
   }),
-  writeFile(
+  writeFile: (
     path: string,
     content: string | Uint8Array,
     { mode = 0o666, flag = 'w', flush = false, encoding }: WriteOptions = {},
-  ): FileChange {
+  ): FileChange => {
     const data = typeof content === 'string' && encoding !== undefined ? Buffer.from(content, encoding) : content;
     return {
       call: { kind: 'writeFile', path, data, numbers: [numberOfFlags(flag), mode, Number(flush)] },
@@ -93,7 +93,11 @@ export const change = {
     place: [path, 'content'],
     async direct() {
       const file = await fs.open(path, 'r');
-      await file.sync().finally(() => file.close());
+      try {
+        await file.sync();
+      } finally {
+        await file.close();
+      }
     },
   }),
 };

@@ -16,6 +16,12 @@ interface StreamOptions {
 
 type Done = (error: unknown, count?: number, data?: unknown) => void;
 
+function report(counted: Promise<{ readonly bytesRead: number } | { readonly bytesWritten: number }>, data: unknown, done: Done): void {
+  callbackify(() => counted)((error, result) =>
+    error ? done(error) : done(null, 'bytesRead' in result ? result.bytesRead : result.bytesWritten, data),
+  );
+}
+
 function callsOfOneFile() {
   let file: FileHandle;
   return {
@@ -24,11 +30,10 @@ function callsOfOneFile() {
       return UNUSED_FD;
     }),
     read: (_fd: number, buffer: Buffer, offset: number, length: number, position: number | undefined, done: Done) =>
-      void file.read(buffer, offset, length, position ?? null).then(({ bytesRead }) => done(null, bytesRead, buffer), done),
+      report(file.read(buffer, offset, length, position ?? null), buffer, done),
     write: (_fd: number, data: Buffer, offset: number, length: number, position: number | undefined, done: Done) =>
-      void file.write(data, offset, length, position).then(({ bytesWritten }) => done(null, bytesWritten, data), done),
-    writev: (_fd: number, parts: Buffer[], position: number | undefined, done: Done) =>
-      void file.writev(parts, position).then(({ bytesWritten }) => done(null, bytesWritten, parts), done),
+      report(file.write(data, offset, length, position), data, done),
+    writev: (_fd: number, parts: Buffer[], position: number | undefined, done: Done) => report(file.writev(parts, position), parts, done),
     fsync: callbackify((_fd: number) => file.sync()),
     close: callbackify((_fd: number) => file.close()),
   };

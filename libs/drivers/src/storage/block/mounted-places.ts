@@ -115,8 +115,10 @@ export async function arrangePlaces(
     if (!trees.has(path)) await reporting(onProblem, `"${path}" belongs to no volume and was left in place`, () => rmdir(path));
   }
   for (const [path, tree] of trees) {
+    // A mounted volume may be stalled.
+    if (mounts.has(path)) continue;
     await makePlace(path);
-    if (tree !== undefined && !mounts.has(path)) await tree.mount().catch((error: unknown) => onDamage(path, error));
+    await tree?.mount().catch((error: unknown) => onDamage(path, error));
   }
   for (const folder of snapshotFolders) await removeEmptyIn(join(pool.path, folder));
 }

@@ -7,6 +7,7 @@ import { snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { removeTree } from '../trees/tree-removal.js';
 import { isPresent, rmdir } from '../../host/lanes/files.js';
 import { matching } from '../trees/matching.js';
+import { mountOf } from '../../host/lanes/mount-table.js';
 import type { Holder } from './image-locks.js';
 import type { RbdImages, RbdParts } from './rbd-images.js';
 import { isZombieSnapshot, MARKS, SNAPSHOT } from './rbd-names.js';
@@ -117,7 +118,9 @@ export class RbdVolumes {
       const others = names.filter(isFileName).map((name) => join(snapshotsPath(trees.pool, volume), name));
       return { trees, path, image, others: snapshots.has(MARKS.former) ? [...others, trees.formerOf(path)] : others };
     });
-    for (const { path, others } of taken) for (const place of [path, ...others]) await makePlace(place);
+    // A mounted volume may be stalled.
+    for (const place of taken.flatMap(({ path, others }) => [path, ...others]))
+      if (mountOf(place)?.mountPoint !== place) await makePlace(place);
     for (const { image } of taken) await held.endRetention(image);
     if (taken.length > 0) this.made(volume);
     return taken;
