@@ -4,8 +4,14 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import { freezingDisk, type StallingDisk } from '../fixtures/stalls/stalling-disks.js';
-import type { Stall } from './script.js';
 import { MEMBERS } from './world.js';
+
+export interface Stall {
+  readonly disk: 'local pools' | 'shared pool' | 'system disk';
+  readonly member: string;
+  readonly afterMs: number;
+  readonly forMs: number;
+}
 
 /** @returns Undefined if this host can stall a disk. */
 export async function whyNoStalls(): Promise<string | undefined> {

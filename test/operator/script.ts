@@ -1,5 +1,6 @@
 /** A script is a list of actions, which the operator can print, shorten and run again. */
 import type { Step } from './steps/step.js';
+import type { Stall } from './disks.js';
 
 export interface Command extends Step {
   readonly kind: string;
@@ -10,13 +11,6 @@ export interface Command extends Step {
 }
 
 export type Disturbance = Signal | Stall;
-
-export interface Stall {
-  readonly disk: 'local pools' | 'shared pool' | 'system disk';
-  readonly member: string;
-  readonly afterMs: number;
-  readonly forMs: number;
-}
 
 export const nameOf = (disturbance: Disturbance): string => ('disk' in disturbance ? `stalled ${disturbance.disk}` : disturbance.signal);
 

@@ -23,7 +23,8 @@ let scratch: string;
 afterEach(async () => {
   if (disk === undefined) return;
   disk.resume();
-  await server.send('PUT', '/1.0/instances', { state: { action: 'stop', force: true } });
+  // It also stops an instance whose start has waited for the disk.
+  server.daemon.incus(['admin', 'shutdown', '--force']);
   await server.daemon.discard();
   await disk.dispose();
   disk = undefined;

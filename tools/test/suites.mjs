@@ -173,7 +173,7 @@ export const SUITES = [
   ),
   forRelease('mesh', 'mesh-', NETWORKS, daemon('host-state/ health/')),
   forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
-  forRelease('replication', 'replication', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
+  forRelease('replication', 'replication stalled-member-healing.', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
   forRelease('takeover', 'takeover. takeover-cluster.', TAKEOVER),
   forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),
   variant('conformance-live', ['test/conformance/'], ['libs/api/', 'apps/incusd/src/http/'], 'stock daemon 7.0'),

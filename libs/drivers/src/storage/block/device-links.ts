@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { DEVICE_LINK } from '../../disk/disk-file.js';
-import { exists } from '../tree-driver/tree-paths.js';
+import { exists } from '../trees/tree-paths.js';
 import { isPresent, readdir } from '../../host/lanes/files.js';
 import { change, completeStep, runStep } from '../../host/lanes/steps.js';
 import { matching } from '../trees/matching.js';

@@ -19,7 +19,7 @@ import { disksOf, FORMER, inSnapshots, sourcePath, STAGING, STEPS } from '../lay
 import { isPresent, lstat, mkdir, readdir, readFile, realpath, rm, rmdir, syncPath } from '../../host/lanes/files.js';
 import { change, completeStep, runStep } from '../../host/lanes/steps.js';
 import { ifPresent } from '../../host/files/if-present.js';
-import { removeIfEmpty } from '../tree-driver/tree-paths.js';
+import { removeIfEmpty } from '../trees/tree-paths.js';
 import { matching } from '../trees/matching.js';
 
 /** Trees that are disks. Their paths are those of their volumes, in the places of {@link disksOf}. */

@@ -5,9 +5,7 @@ import { DirBackEnd } from './dir-back-end.js';
 import { isShared, SHARED_KEY } from './shared-directory.js';
 import type { SpareOptions } from './spare-clones.js';
 import { admin } from '@incus/api/values/key-rules.js';
-import { readFileSync } from '../../host/lanes/blocking.js';
-
-const idleMs = (): number => Number(readFileSync('/proc/uptime', 'utf8').split(' ')[1]) * 1000;
+import { idleMs } from '../../host/usage/idle-time.js';
 
 /** Enough for the images that a small fleet launches in turn. The pause keeps copying out of a burst of launches. */
 const SPARES: SpareOptions = { countMax: 4, quietMs: 250, idleMs };

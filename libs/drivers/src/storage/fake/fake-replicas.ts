@@ -7,7 +7,7 @@ import { isReplicaName } from '../layout/replica-names.js';
 import { isDisk } from '../layout/volume-content.js';
 import { freeVolumePath, listVolumes, snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { receiveDocument, sendDocument } from '../transport/channel.js';
-import { removeIfEmpty } from '../tree-driver/tree-paths.js';
+import { removeIfEmpty } from '../trees/tree-paths.js';
 import { copySmallTree } from '../../host/lanes/copy-tree.js';
 import { mkdir, readdir, rename, rm } from '../../host/lanes/files.js';
 import { filled, readFiles, writeFiles } from './fake-trees.js';

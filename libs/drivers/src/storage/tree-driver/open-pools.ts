@@ -6,7 +6,7 @@ import type { MountedTrees, TreeBackEnd } from '../trees/back-end.js';
 import { ImageCache } from '../trees/image-cache.js';
 import type { Trees } from '../trees/trees.js';
 import { readdir } from '../../host/lanes/files.js';
-import { exists } from './tree-paths.js';
+import { exists } from '../trees/tree-paths.js';
 
 export interface OpenPool extends MountedTrees {
   readonly images: ImageCache;

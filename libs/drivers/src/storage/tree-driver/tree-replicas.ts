@@ -16,7 +16,7 @@ import { syncFileSystem } from '../trees/durable.js';
 import { mkdir } from '../../host/lanes/files.js';
 import { change, completeStep } from '../../host/lanes/steps.js';
 import { discardStaged } from '../trees/discard-staged.js';
-import { removeIfEmpty } from './tree-paths.js';
+import { removeIfEmpty } from '../trees/tree-paths.js';
 
 /** No compression: members are close to each other, and a frozen guest waits for the last pass. */
 const RSYNC = { features: ['xattrs', 'delete'], isExact: true } as const;

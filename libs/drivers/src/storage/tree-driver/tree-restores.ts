@@ -8,7 +8,7 @@ import { limitInAdvance } from '../trees/back-end.js';
 import { checkChange } from '../trees/foreign-objects.js';
 import { isPresent } from '../../host/lanes/files.js';
 import type { OpenPools } from './open-pools.js';
-import { exists } from './tree-paths.js';
+import { exists } from '../trees/tree-paths.js';
 import type { TreeStaging } from './tree-staging.js';
 import type { VolumeFileServers } from './volume-file-servers.js';
 

@@ -9,7 +9,7 @@ import { cloneBriefly } from '../trees/trees.js';
 import { chmod, mkdir, readdir } from '../../host/lanes/files.js';
 import { discardStaged } from '../trees/discard-staged.js';
 import type { TreeParts } from './tree-parts.js';
-import { exists, removeIfEmpty } from './tree-paths.js';
+import { exists, removeIfEmpty } from '../trees/tree-paths.js';
 
 /** Mode of the directory of an instance's volume: only root and the container itself can enter it. */
 const CLOSED = 0o100;

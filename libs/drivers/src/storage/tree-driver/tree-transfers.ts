@@ -31,7 +31,7 @@ import {
 import { limitInAdvance, limitTo } from '../trees/back-end.js';
 import type { Trees } from '../trees/trees.js';
 import type { NativeStreams, TreeParts } from './tree-parts.js';
-import { removeIfEmpty } from './tree-paths.js';
+import { removeIfEmpty } from '../trees/tree-paths.js';
 import { listDoubtedFiles } from '../transport/doubted-files.js';
 import { syncFileSystem } from '../trees/durable.js';
 import { mkdir, rmdir } from '../../host/lanes/files.js';

@@ -40,7 +40,7 @@ import { patience, writeBack } from '../trees/write-back.js';
 import { readdir, rmdir } from '../../host/lanes/files.js';
 import type { OpenPool } from './open-pools.js';
 import type { TreeParts } from './tree-parts.js';
-import { exists, moveIfNeeded, removeIfEmpty } from './tree-paths.js';
+import { exists, moveIfNeeded, removeIfEmpty } from '../trees/tree-paths.js';
 
 export class TreeVolumes implements Volumes {
   readonly delegate: Volumes['delegate'];

@@ -1,5 +1,5 @@
 import { ifPresent } from '../../host/files/if-present.js';
-import type { Trees } from '../trees/trees.js';
+import type { Trees } from './trees.js';
 import { lstat, rmdir } from '../../host/lanes/files.js';
 
 export const exists = (path: string): Promise<boolean> => ifPresent(lstat(path)).then((found) => found !== undefined);
