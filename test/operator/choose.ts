@@ -2,7 +2,8 @@
 import { DEADLINE_MS, LATE_MS } from '@incus/drivers/host/lanes/lane.js';
 import type { Seeded } from '../simulation/seeded.js';
 import { chooseOutage } from './outage.js';
-import type { Action, Command, Stall } from './script.js';
+import type { Stall } from './disks.js';
+import type { Action, Command } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { Choice, type Host } from './steps/step.js';
 import { Impossible, SHARED_POOL, type State } from './world.js';

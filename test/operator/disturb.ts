@@ -2,7 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../fixtures/until.js';
 import type { OperatedCluster } from './cluster.js';
-import type { Disturbance, Stall } from './script.js';
+import type { Stall } from './disks.js';
+import type { Disturbance } from './script.js';
 
 const RETURN_MS = 20_000;
 
