@@ -1,4 +1,4 @@
-/** The daemon stops and starts while a pool and a share are stalled. */
+/** A restart of the daemon and a copy, while their disks are stalled. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
@@ -50,6 +50,7 @@ test('it serves the rest, and catches up when the disks answer', async () => {
 
   await until(() => running().includes('web-due'), 30_000, 'the healthy instance to start', SLOW_POLL_MS);
   await server.launch('other');
+  expect((await server.must<{ pid: number }>('GET', '/1.0/instances/archive/state')).pid).toBeGreaterThan(0);
   expect(running()).toEqual(['archive', 'media', 'other', 'web', 'web-due']);
   expect((await server.send('POST', VOLUMES, { name: 'late' })).error).toContain('Storage pool "slow" has not answered');
 
@@ -64,4 +65,18 @@ test('it serves the rest, and catches up when the disks answer', async () => {
     ['exports', 'kept'],
     ['exports', 'kept'],
   ]);
+}, 600_000);
+
+test('a guest runs on when the target of its copy stalls, and that copy fails', async () => {
+  await server.launch('source');
+  expect(await server.exec('source', 'sh', '-c', 'mkdir /many && cd /many && seq 20000 | xargs touch')).toBe(0);
+  const hasStatus = async (wanted: string) => (await server.must<{ status: string }>('GET', '/1.0/instances/source')).status === wanted;
+  const copy = { name: 'copy', source: { type: 'copy', source: 'source' }, devices: SLOW_ROOT };
+  const copied = server.send('POST', '/1.0/instances', copy);
+  await until(() => hasStatus('Frozen'), 30_000, 'the copy to begin', 1);
+  disk.stall();
+  await until(() => hasStatus('Running'), 30_000, 'the guest to run again', SLOW_POLL_MS);
+  disk.resume();
+  expect((await copied).error).toMatch(/stalled during the copy|has not answered/);
+  await server.must('POST', '/1.0/instances', copy);
 }, 600_000);

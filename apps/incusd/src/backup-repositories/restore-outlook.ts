@@ -24,7 +24,13 @@ export class RestoreOutlook {
   /** Lists each repository once, which takes half a second of a core. One that fails or is late is reported, and fails nothing. */
   async all(signal: AbortSignal, deadlineMs = DEADLINE_MS): Promise<Outlook> {
     const repositories = this.store.readNow(listBackupRepositories);
-    const listings = await Promise.all(repositories.map((repository) => this.list(repository, signal, deadlineMs)));
+    const beganMs = performance.now();
+    const first = await Promise.all(repositories.map((repository) => this.list(repository, signal, deadlineMs)));
+    // A backup that has ended during the wait for a silent repository would seem to be gone.
+    const isOld = performance.now() - beganMs > DEADLINE_MS / 2 && first.some(({ contents }) => contents === undefined);
+    const listings = await Promise.all(
+      first.map(async (one) => (isOld && one.contents ? this.list(one.repository, signal, deadlineMs) : one)),
+    );
     signal.throwIfAborted();
     return this.store.readNow((view) => outlookOf(view, listings, clock.nowMs()));
   }

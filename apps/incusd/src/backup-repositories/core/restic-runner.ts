@@ -6,6 +6,7 @@ import type { Store } from '@incus/db/store/store.js';
 import { Restic } from '@incus/drivers/restic/restic.js';
 import { findRestic, type ResticProgram } from '@incus/drivers/restic/restic-program.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import type { Caller } from '../../access/caller.js';
 import { requireRights } from '../../access/commit-rights.js';
 import { configuredProxies } from '../../config/outgoing-calls.js';
@@ -38,6 +39,8 @@ export class ResticRunner {
   /** @throws Fault `unavailable` without a restic that is new enough */
   async of(repository: Omit<BackupRepositoryRecord, 'id' | 'damage'>): Promise<Restic> {
     const { paths } = this.settings;
+    // On a silent share, restic would wait without a deadline.
+    if (repository.url.startsWith('/')) await (await lanes.of(repository.url))?.ready();
     this.program ??= await findRestic(paths.sidecar);
     const { http, https, ignoreHosts } = withEnvironment(configuredProxies(this.store), process.env);
     const { PATH = '/usr/sbin:/usr/bin:/sbin:/bin', HOME = '/root', TZ } = process.env;

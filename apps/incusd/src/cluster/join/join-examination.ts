@@ -53,7 +53,7 @@ export class JoinExamination {
       ...notListening,
       ...this.store.readNow(backupProblems),
       ...(await roomProblems(this.settings.paths.databases, examination)),
-      ...lostPoolProblems(this.settings.paths, examination, own),
+      ...(await lostPoolProblems(this.settings.paths, examination, own)),
       ...(await problemsHere(examination, application.isWitness ? [] : (put.member_config ?? []), own, this.drivers)),
     ];
     if (problems.length === 1) throw new Fault('conflict', `This server cannot join: ${problems[0]}`);

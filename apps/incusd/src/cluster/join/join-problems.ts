@@ -10,7 +10,7 @@ import { whyUnreachable } from './reachability.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
-import { statfs } from '@incus/drivers/host/lanes/files.js';
+import { isPresent, statfs } from '@incus/drivers/host/lanes/files.js';
 
 /** The initial size of the cluster log. The database and one snapshot of it need space, too. */
 const LOG_BYTES = 64 * 1024 * 1024;
@@ -46,9 +46,11 @@ export async function problemsHere(
       ),
     ),
   );
-  const sources = given
-    .filter(({ entity, key, value }) => entity === 'storage-pool' && key === 'source' && isAbsolute(value) && !existsSync(value))
-    .map(({ name, value }) => `The source ${value} of storage pool ${name} does not exist on this server`);
+  const sources: string[] = [];
+  for (const { entity, key, name, value } of given) {
+    const isPath = entity === 'storage-pool' && key === 'source' && isAbsolute(value);
+    if (isPath && !(await isPresent(value))) sources.push(`The source ${value} of storage pool ${name} does not exist on this server`);
+  }
   return [
     ...new Set(unknown),
     ...lacking.flat(),
@@ -60,15 +62,17 @@ export async function problemsHere(
 }
 
 /** The daemon removes empty pool directories, so this one holds volumes that its database does not know. */
-export function lostPoolProblems(
+export async function lostPoolProblems(
   { dir, storagePools }: Pick<Paths, 'dir' | 'storagePools'>,
   { pools }: Examination,
   own: OwnParts,
-): string[] {
-  return pools
+): Promise<string[]> {
+  const paths = pools
     .filter(({ name }) => !own.has('storage-pool', name))
-    .flatMap(({ name }) => [join(storagePools, name), join(dir, 'disks', `${name}.img`)])
-    .filter((path) => existsSync(path))
+    .flatMap(({ name }) => [join(storagePools, name), join(dir, 'disks', `${name}.img`)]);
+  const found = await Promise.all(paths.map(isPresent));
+  return paths
+    .filter((_, at) => found[at])
     .map(
       (path) =>
         `${path} is in use, but the cluster needs it for a storage pool. It may contain volumes that are missing in the database: recover them with "incus admin recover", or delete it`,

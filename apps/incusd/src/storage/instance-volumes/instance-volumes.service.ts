@@ -269,7 +269,7 @@ export class InstanceVolumesService implements InstanceVolumes {
   }
 
   path(volume: InstanceVolume): string {
-    const { driver, spec } = this.mounts.usable(volume.pool);
+    const { driver, spec } = this.mounts.forPaths(volume.pool);
     return driver.volumes.path(spec, refOf(volume));
   }
 

@@ -41,6 +41,8 @@ export class PoolMounts {
   private onMounted = (_pool: string): void => undefined;
   /** The pools for whose mount the start has not waited. */
   private readonly overdue = new Set<string>();
+  /** The pools whose own directory did not answer at the last attempt. */
+  private readonly stalledAtMount = new Set<string>();
   private hasMetStall = false;
   private unwatch: (() => void) | undefined;
   private readonly retries = new Loop(
@@ -113,6 +115,7 @@ export class PoolMounts {
   }
 
   setAvailable(name: string): void {
+    this.stalledAtMount.delete(name);
     this.unavailable.delete(name);
     const pool = this.known.byName().get(name);
     if (pool === undefined) return;
@@ -170,6 +173,13 @@ export class PoolMounts {
     return { driver, spec: this.specOf(pool) };
   }
 
+  /** As {@link usable}, only for paths. A pool that was stalled at the start still has running instances, which need theirs. */
+  forPaths(name: string): UsablePool {
+    const pool = this.stalledAtMount.has(name) ? this.known.byName().get(name) : undefined;
+    const driver = pool && this.drivers.find(pool.driver);
+    return pool === undefined || driver === undefined ? this.usable(name) : { driver, spec: this.specOf(pool) };
+  }
+
   /** Also of a pool that could not be mounted: its running instances keep their volumes over a restart of the daemon. */
   async answerOf(name: string): Promise<PoolAnswer> {
     const pool = this.known.byName().get(name);
@@ -221,6 +231,8 @@ export class PoolMounts {
       this.log.info({ pool: pool.name }, 'storage pool mounted');
       this.onMounted(pool.name);
     } catch (error) {
+      if (silenceOf([{ pool: pool.name }]) === undefined) this.stalledAtMount.delete(pool.name);
+      else this.stalledAtMount.add(pool.name);
       this.hasMetStall ||= isLaneFault(error);
       this.setUnavailable(pool.name, messageOf(error));
       this.log.error({ err: error, pool: pool.name }, 'storage pool is unavailable');

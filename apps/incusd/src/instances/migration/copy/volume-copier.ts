@@ -26,6 +26,8 @@ import type { CopySource } from './copy-source.js';
 import type { Arrivals } from '../../../storage/dependents/dependent-arrivals.js';
 import { DependentCopies, planDependentCopies } from '../../../storage/dependents/dependent-copies.js';
 import type { DependentOwner } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { Disk } from '../../../stalls.js';
 
 /** What is copied from a source, read while holding the source's lock. */
 export interface VolumeCopy {
@@ -67,16 +69,17 @@ export class VolumeCopier {
 
   /** Makes a new volume. Undoes itself on failure. */
   copy(caller: Caller | undefined, what: VolumeCopy, to: InstanceVolume, ownerUid: number, signal: AbortSignal): Promise<CopyResult> {
-    return this.volumes.copy(this.volumeOf(what.source), to, what.snapshots, this.optionsFor(caller, what, ownerUid, signal));
+    return this.volumes.copy(this.volumeOf(what.source), to, what.snapshots, this.optionsFor(caller, what, [to], ownerUid, signal));
   }
 
   /** The dependent volumes of a copy. A running source stays frozen until they and its root volume are copied. */
   dependents(caller: Caller, what: VolumeCopy, copy: DependentOwner, signal: AbortSignal): Arrivals {
     const { source, snapshots } = what;
     const planned = this.store.readNow((view) => planDependentCopies(view, source, copy));
+    const pools = Object.values(copy.devices).flatMap(({ pool, dependent }) => (isTrue(dependent) ? [{ pool }] : []));
     return {
       volumes: planned.map((one) => this.dependentCopies.arriving(one, { snapshot: source.snapshot?.name, snapshots }, signal)),
-      still: this.optionsFor(caller, what, 0, signal).still,
+      still: this.optionsFor(caller, what, pools, 0, signal).still,
     };
   }
 
@@ -87,7 +90,7 @@ export class VolumeCopier {
 
   /** Replaces the content of the target's volume, for `InstanceRefresh.replace`. */
   replace(caller: Caller, what: VolumeCopy, target: InstanceRecord, signal: AbortSignal): Promise<void> {
-    const options = this.optionsFor(caller, what, this.ownerUidOf(target), signal);
+    const options = this.optionsFor(caller, what, [this.specs.volumeOf(target)], this.ownerUidOf(target), signal);
     return this.volumes.replace(this.volumeOf(what.source), this.specs.volumeOf(target), what.snapshots, options);
   }
 
@@ -109,6 +112,7 @@ export class VolumeCopier {
   private optionsFor(
     caller: Caller | undefined,
     { source, allowInconsistent, isDiskLater }: VolumeCopy,
+    targets: readonly Disk[],
     ownerUid: number,
     signal: AbortSignal,
   ): CopyOptions {
@@ -116,7 +120,7 @@ export class VolumeCopier {
     return {
       ownerUid,
       isDiskLater,
-      still: (copy) => (freezes ? this.copies.still(caller, source.instance, copy) : copy()),
+      still: (copy) => (freezes ? this.copies.stillFor(targets, caller, source.instance, copy) : copy()),
       signal,
     };
   }
