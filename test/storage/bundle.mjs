@@ -7,8 +7,7 @@ const root = join(import.meta.dirname, '../..');
 /** Substitutes for Node's modules, and the source files that get them. */
 const MORTAL = {
   'node:child_process': { file: 'mortal-spawn.ts', users: 'libs/drivers/src/host/programs/process.ts' },
-  'node:fs': { file: 'mortal-fs.ts', users: 'libs/drivers/src/storage/' },
-  'node:fs/promises': { file: 'mortal-fs-promises.ts', users: 'libs/drivers/src/storage/' },
+  'node:fs/promises': { file: 'mortal-fs-promises.ts', users: 'libs/drivers/src/host/lanes/steps.ts' },
 };
 
 /**

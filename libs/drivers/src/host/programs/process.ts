@@ -6,8 +6,8 @@ import { spawn, type SpawnOptions } from 'node:child_process';
 import { constants } from 'node:os';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import { Fault } from '@incus/base/fault.js';
-import { closeSync, openSync } from '../lanes/blocking.js';
 import { lanes } from '../lanes/lanes.js';
+import { open } from '../lanes/files.js';
 import { type Confinement, NOBODY } from './confinement.js';
 import { GroupGuard } from './group-guard.js';
 import { notStartedWith } from './missing-program.js';
@@ -140,17 +140,23 @@ async function fork(
   { env, cwd, inputPath, asNobody, mustFinish, descriptor }: Omit<BrokerOrder, 'argv' | 'streams'> & Pick<StreamOptions, 'descriptor'>,
   streams: readonly StreamNumber[],
 ): Promise<Launched> {
-  const input = inputPath === undefined ? undefined : openSync(inputPath, 'r');
-  try {
+  const withInput = (input?: number): Promise<Launched> => {
     const last = Math.max(2, ...streams);
     const stdio = Array.from({ length: last + 1 }, (_, number) => (streams.includes(number as StreamNumber) ? 'pipe' : 'ignore'));
     const identity = asNobody === true ? { uid: NOBODY, gid: NOBODY } : {};
     const rest = [...stdio.slice(1), ...(descriptor === undefined ? [] : [descriptor])];
-    return await spawned(argv, { stdio: [input ?? present(stdio[0]), ...rest], env, cwd, ...identity }, mustFinish === true);
-  } finally {
-    // At once: whoever waits for the program has to listen before it can have ended.
-    if (input !== undefined) closeSync(input);
-  }
+    return spawned(argv, { stdio: [input ?? present(stdio[0]), ...rest], env, cwd, ...identity }, mustFinish === true);
+  };
+  if (inputPath === undefined) return withInput();
+  const file = await open(inputPath);
+  // It does not wait for the close: whoever waits for the program has to listen before it can have ended.
+  return new Promise((resolve, reject) => {
+    file
+      .lend((input) => withInput(input).then(resolve))
+      .catch(reject)
+      .then(() => file.close())
+      .catch(reject);
+  });
 }
 
 function spawned(argv: readonly [string, ...string[]], options: SpawnOptions, mustFinish: boolean): Promise<Launched> {
