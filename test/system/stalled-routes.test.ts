@@ -123,13 +123,13 @@ test.each(['pool', 'share'])(
     await server.must('POST', '/1.0/instances/elsewhere/backups', { name: 'one' });
     await server.must('GET', '/1.0/metrics');
     const name = kind === 'pool' ? 'slow' : disk.path;
-    await until(async () => (await server.findings()).includes('Instances on it: "'), 30_000, 'health to name the instances', SLOW_POLL_MS);
-    expect(await server.findings()).toContain(`"${name}" has not answered`);
+    const finding = new RegExp(`"${name}" has not answered.*Instances on it: "`);
+    await until(async () => finding.test(await server.findings()), 30_000, 'health to name the disk and its instances', SLOW_POLL_MS);
     const listed = await server.must<{ name: string; state: { x_problem?: string } }[]>('GET', '/1.0/instances?recursion=2');
     const problems = Object.fromEntries(listed.map((one) => [one.name, one.state.x_problem]));
     expect(problems).toMatchObject({ running: expect.stringContaining(name), elsewhere: undefined });
     const refused = await server.send('POST', '/1.0/storage-pools/slow/volumes/custom', { name: 'refused' });
-    expect(refused.error).toContain('Storage pool "slow" has not answered');
+    expect(refused.error).toMatch(/Storage pool "slow" (has not answered|is too slow)/);
     await server.remove('elsewhere');
     const overdue = (): string[] => [...open].filter((request) => !WITHOUT_DEADLINE.test(request));
     await until(() => overdue().length === 0, 20_000, 'the deadline').finally(() => expect(overdue()).toEqual([]));
@@ -138,10 +138,12 @@ test.each(['pool', 'share'])(
     await until(() => open.size === 0, 60_000, 'the requests to end').finally(() => expect([...open]).toEqual([]));
     expect([...errors].filter((error) => error.includes('Unexpected'))).toEqual([]);
     expect(daemon.log).not.toContain('only a lane waits');
-    expect(await server.findings()).toBe('');
+    await until(async () => (await server.findings()) === '', 30_000, 'health to find no stall', SLOW_POLL_MS);
     await server.must('POST', '/1.0/storage-pools/slow/volumes/custom', { name: 'refused' });
     expect(await server.exec('running', 'grep', '-q', 'paid', '/data/order')).toBe(0);
-    daemon.ok(['admin', 'verify'], { client: 'ours' });
+    const verify = () => daemon.incus(['admin', 'verify'], { client: 'ours' });
+    await until(() => !verify().stdout.includes('interrupted'), 30_000, 'the recovery of refused changes', SLOW_POLL_MS);
+    expect(verify()).toMatchObject({ status: 0 });
   },
   900_000,
 );

@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { InstanceAutostart } from '../instances/startup/instance-autostart.js';
 import { Log } from '../log.js';
 import { HeldVolumes } from '../storage/custom-volumes/held-volumes.js';
@@ -20,6 +21,7 @@ export class LatePools {
 
   /** @param prepare Runs before the other steps. */
   start(stopping: AbortSignal, prepare: (pool: string) => Promise<void>): void {
+    if (lanes.isOpen) this.followStalls(stopping);
     this.mounts.retryUnavailable((pool) => {
       prepare(pool)
         .then(() => this.catchUp(pool, stopping))
@@ -33,5 +35,14 @@ export class LatePools {
     this.held.releaseAll();
     await this.shared.follow();
     await this.autostart.startWithPool(pool, stopping);
+  }
+
+  /** The retries of what a stall has interrupted may be minutes apart at its end. */
+  private followStalls(stopping: AbortSignal): void {
+    const unwatch = lanes.watch(({ kind, name: pool, state }) => {
+      if (kind !== 'pool' || state !== 'answering' || !this.mounts.isUsable(pool)) return;
+      this.recovery.ofPool(pool).catch((err: unknown) => this.log.error({ err, pool }, 'could not complete the changes of a pool'));
+    });
+    stopping.addEventListener('abort', unwatch, { once: true });
   }
 }
