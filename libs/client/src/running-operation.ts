@@ -67,7 +67,7 @@ export class RunningOperation {
         throw new ConnectError(`${error.message}. The operation had begun, and may have succeeded`, { cause: error });
       if (!(error instanceof ApiError)) throw error;
       if (hasExpired(error)) {
-        // An event may have told the end meanwhile, with all of its metadata.
+        // An event may already have delivered the result, with all of its metadata.
         if (!isFinalStatus(this.latest.status_code)) this.latest = await expiredOperation(this.client, this.id, signal);
         return;
       }

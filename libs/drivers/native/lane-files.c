@@ -119,7 +119,7 @@ int __attribute__((noinline)) lane_next_entries(int directory, struct lane_outpu
 		memcpy(target + 1, entry->d_name, length);
 		output->size += 1 + length;
 	}
-	/* A directory that was removed meanwhile is empty, as for readdir(3). */
+	/* A deleted directory reads as empty, as with readdir(3). */
 	return size < 0 && errno == ENOENT ? 0 : (int)size;
 }
 

@@ -208,7 +208,7 @@ int command_lane(int argc, char **argv)
 		lock_path = argv[2];
 		lock_byte = number_of(argv[3], "byte");
 	}
-	/* A daemon that is told to stop still needs its files. */
+	/* The daemon still needs file access during its shutdown. */
 	signal(SIGINT, SIG_IGN);
 	signal(SIGTERM, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);

@@ -100,7 +100,8 @@ export class StallWatch {
   }
 
   private async findDisks(lane: Lane): Promise<void> {
-    const [last, next] = [this.searches.get(lane), { atMs: performance.now(), mounts: mountTable() }];
+    const last = this.searches.get(lane);
+    const next = { atMs: performance.now(), mounts: mountTable() };
     if (last?.mounts === next.mounts && next.atMs - last.atMs < DISKS_MS) return;
     this.searches.set(lane, next);
     const isPool = lane.kind === 'pool';

@@ -9,6 +9,7 @@ import { driverRef } from '../core/driver-ref.js';
 import { Balloons } from '../guest/balloons.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
+import { retrying } from '../../retries.js';
 
 /** How many instances are probed in parallel. A hung one takes seconds, and must not hold up the others. */
 const FOUND_AT_ONCE = 32;
@@ -81,14 +82,11 @@ export class GuestDiscovery {
   /** For an instance whose disk or log is stalled. It may be running, so it stays locked until that is known. */
   private findLater(instance: InstanceRecord): void {
     const find = async (): Promise<void> => {
-      for (;;) {
-        await clock.sleep(PROBE_MS);
-        try {
-          return await this.findAgain(instance);
-        } catch (error) {
-          if (!isLaneFault(error)) throw error;
-        }
-      }
+      await clock.sleep(PROBE_MS);
+      await retrying(
+        () => this.findAgain(instance),
+        (error) => (isLaneFault(error) ? PROBE_MS : undefined),
+      );
     };
     this.runtime
       .exclusive(instance.id, 'stop', find)

@@ -15,6 +15,7 @@ import { GuestEndService } from '../lifecycle/guest-end.service.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
 import { disksOf, silenceOf, unlessStalled, untilAnswering, untilStalled } from '../../stalls.js';
 import { within } from '../../deadline.js';
+import { hostShutdownMs } from '../lifecycle/power-actions.js';
 import { BootOrder } from './boot-order.js';
 
 /** Starts this member's instances with the daemon, and stops them with the host, in the order of their priorities. */
@@ -98,8 +99,7 @@ export class InstanceAutostart {
   private async stopWithHost(instance: InstanceRecord): Promise<void> {
     const stopped = this.power.stopForHost(instance).then(() => true);
     await untilStalled(disksOf(instance), stopped).catch(async (error: unknown) => {
-      const graceMs = 1000 * Number(instance.expandedConfig['boot.host_shutdown_timeout'] || 30);
-      if (!isLaneFault(error) || !(await within(graceMs, stopped))) throw error;
+      if (!isLaneFault(error) || !(await within(hostShutdownMs(instance), stopped))) throw error;
     });
   }
 

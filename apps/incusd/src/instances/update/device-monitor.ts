@@ -102,7 +102,7 @@ export class DeviceMonitor {
     for (;;) {
       const paths = new Set([...this.awaited.values()].flatMap((awaited) => awaited.paths));
       const found = await Promise.all([...paths].map((path) => orLate(path, watchedDirectory)));
-      // The monitor may have been stopped meanwhile.
+      // stop() may have run during the wait.
       if (this.awaited.size === 0) return void this.watchOnly(new Set());
       const directories = found.flatMap((directory) => (directory === undefined || directory === 'late' ? [] : [directory]));
       if (directories.length < found.length) this.checks.after(POLL_MS);

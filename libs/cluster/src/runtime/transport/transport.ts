@@ -72,7 +72,7 @@ export interface TransportListener {
   kept(): LogIndex;
   /** Whether this member's disk has no room: the others are told. */
   isFull(): boolean;
-  /** Whether this member's disk does not answer: the others are told. */
+  /** Whether this member's disk is stalled. Pings report it to the other members. */
   isStalled(): boolean;
   /** Goes with every ping. */
   note(): string;

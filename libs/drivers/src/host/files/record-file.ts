@@ -9,7 +9,7 @@ export async function writeRecord(path: string, record: object): Promise<void> {
   await runStep(change.writeFile(`${path}.new`, JSON.stringify(record), { mode: 0o600 }), change.rename(`${path}.new`, path));
 }
 
-/** For the daemon's own directories. @returns Undefined where there is none. */
+/** For the daemon's own directories. @returns Undefined if the record is missing. */
 export const readRecord = async <T>(path: string): Promise<T | undefined> => parseRecord(readSmallFile(path));
 
 /** As {@link readRecord}, for a record below a pool's directory. */

@@ -6,7 +6,7 @@ import * as fs from 'node:fs';
 import { invariant } from '@incus/base/invariant.js';
 import { mountOf } from './mount-table.js';
 
-export { closeSync, type FSWatcher, fdatasyncSync, fstatSync, fsyncSync, ftruncateSync, readSync, writeSync } from 'node:fs';
+export { closeSync, type FSWatcher, fstatSync, fsyncSync, ftruncateSync, readSync, writeSync } from 'node:fs';
 
 const POOL_OR_GUEST = /\/storage-pools\/.|^\/proc\/\d+\/(root|cwd)\b/;
 const SHARE_TYPE = /^(fuse|fuse\.bindfs|nfs4?|cifs|ceph)$/;
@@ -23,25 +23,16 @@ function guarded<F extends (path: string, ...rest: never[]) => unknown>(call: F)
 
 export const appendFileSync = guarded(fs.appendFileSync);
 export const chmodSync = guarded(fs.chmodSync);
-export const chownSync = guarded(fs.chownSync);
 export const existsSync = guarded(fs.existsSync);
-export const lchownSync = guarded(fs.lchownSync);
-export const linkSync = guarded(fs.linkSync);
-export const lstatSync = guarded(fs.lstatSync);
 export const mkdirSync = guarded(fs.mkdirSync);
 export const mkdtempSync = guarded(fs.mkdtempSync);
 export const openSync = guarded(fs.openSync);
 export const readdirSync = guarded(fs.readdirSync);
 export const readFileSync = guarded(fs.readFileSync);
 export const readlinkSync = guarded(fs.readlinkSync);
-export const realpathSync = guarded(fs.realpathSync);
 export const renameSync = guarded(fs.renameSync);
-export const rmdirSync = guarded(fs.rmdirSync);
 export const rmSync = guarded(fs.rmSync);
 export const statfsSync = guarded(fs.statfsSync);
 export const statSync = guarded(fs.statSync);
-export const symlinkSync = guarded(fs.symlinkSync);
-export const truncateSync = guarded(fs.truncateSync);
-export const unlinkSync = guarded(fs.unlinkSync);
 export const writeFileSync = guarded(fs.writeFileSync);
 export const watch = guarded(fs.watch);

@@ -27,7 +27,7 @@ export interface FileHandle {
   sync(): Promise<void>;
   datasync(): Promise<void>;
   close(): Promise<void>;
-  /** @returns Where the next part of that kind begins: `nothing` when there is none, `unknown` when the file cannot tell. */
+  /** @returns The offset for SEEK_DATA or SEEK_HOLE; `nothing` for ENXIO, `unknown` if the file does not support them. */
   seek(offset: number, whence: number): Promise<number | 'nothing' | 'unknown'>;
   /** Gives the file blocks up to a length without writing them. @returns Whether it worked */
   allocate(bytes: number): Promise<boolean>;

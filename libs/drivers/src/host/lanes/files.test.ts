@@ -62,7 +62,8 @@ const ACTIONS: readonly Action[] = [
 const NAMES = ['a', 'b', 'ü ß', 'a/a', 'a/b', 'b/a', 'a/a/a'];
 
 test.each([1, 2, 3])('random calls have the results and errors of node:fs (seed %i)', async (seed) => {
-  const [ours, theirs] = [await files.mkdtemp(`${pool}/`), await fs.mkdtemp(`${pool}/`)];
+  const ours = await files.mkdtemp(`${pool}/`);
+  const theirs = await fs.mkdtemp(`${pool}/`);
   for (let step = 0; step < 400; step++) {
     const [action = 0, ...names] = createHash('sha1').update(`${seed} ${step}`).digest();
     const act = ACTIONS[action % ACTIONS.length];
@@ -91,7 +92,8 @@ test('a status has the numbers and times of node:fs', async () => {
 });
 
 test('streams and open files carry large and sparse content', async () => {
-  const [path, content] = [join(pool, 'disk'), Buffer.alloc(3 << 20, 'seven b')];
+  const path = join(pool, 'disk');
+  const content = Buffer.alloc(3 << 20, 'seven b');
   await pipeline(Readable.from([content, content]), createWriteStream(path, { flush: true }));
   expect((await buffer(createReadStream(path, { start: content.length, highWaterMark: 1 << 20 }))).equals(content)).toBe(true);
   const file = await files.open(path, 'r+');
@@ -114,7 +116,9 @@ test('a file is lent with its position where descriptors may not be taken', asyn
 });
 
 test('a step ends at its first failure, and names that call', async () => {
-  const [first, missing, last] = [join(pool, 'first'), join(pool, 'missing'), join(pool, 'last')];
+  const first = join(pool, 'first');
+  const missing = join(pool, 'missing');
+  const last = join(pool, 'last');
   const step = runStep(change.mkdir(first), tolerating('EEXIST', change.mkdir(first)), change.rmdir(missing), change.mkdir(last));
   await expect(step).rejects.toThrow(`ENOENT: no such file or directory, rmdir '${missing}'`);
   expect([await files.isPresent(first), await files.isPresent(last)]).toEqual([true, false]);
@@ -122,7 +126,8 @@ test('a step ends at its first failure, and names that call', async () => {
 });
 
 test('names that are not UTF-8 are moved and removed', async () => {
-  const [from, to] = [await files.mkdtemp(`${pool}/`), await files.mkdtemp(`${pool}/`)];
+  const from = await files.mkdtemp(`${pool}/`);
+  const to = await files.mkdtemp(`${pool}/`);
   await fs.writeFile(Buffer.from(`${from}/\xff`, 'latin1'), '');
   await moveEntries(from, to);
   expect(await fs.readdir(to, 'latin1')).toEqual(['\xff']);

@@ -28,7 +28,7 @@ async function closeInLane(descriptor: Descriptor): Promise<void> {
   await lane.run([{ kind: 'close', numbers: [fd] }], { helper });
 }
 
-/** Nobody is left to hear of a failure. */
+/** Ignores a failed close, because the file has no user any more. */
 const discard = (descriptor: Descriptor): void => void Promise.allSettled([closeInLane(descriptor)]);
 
 /** As Node does: a forgotten file would keep its volume mounted. */

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { realpath, stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { invariant } from '@incus/base/invariant.js';
+import { isWithin } from '@incus/base/paths.js';
 import { DEADLINE_MS, type Helper, isLaneFault, Lane, type LaneName, type LaneOptions } from './lane.js';
 import { LaneProcess } from './lane-process.js';
 import { type MountEntry, mountOf, mountTable } from './mount-table.js';
@@ -33,8 +34,6 @@ interface Layout extends LanePlaces {
   readonly real: ReadonlyMap<string, string>;
   readonly systemDevices: ReadonlySet<string | undefined>;
 }
-
-const isBelow = (path: string, directory: string): boolean => path.startsWith(directory) && (path[directory.length] ?? '/') === '/';
 
 /** There may be thousands of volumes, guests and devices. They share processes, in which each has its own threads. */
 function helperKey(key: string, { kind, name }: LaneName): string {
@@ -176,14 +175,14 @@ export class Lanes {
 
   private poolOf(path: string): string | undefined {
     const { pools = '', real } = this.layout ?? {};
-    const parent = [pools, real?.get(pools) ?? pools].find((one) => isBelow(path, one));
+    const parent = [pools, real?.get(pools) ?? pools].find((one) => isWithin(path, one));
     return parent === undefined ? undefined : path.slice(parent.length + 1).split('/', 1)[0] || undefined;
   }
 
   /** @returns Undefined if links may lead the path to a different lane */
   private ownPath(path: string): string | undefined {
     if (path.includes('/../')) return undefined;
-    for (const [given, real] of this.layout?.real ?? []) if (isBelow(path, given)) return real + path.slice(given.length);
+    for (const [given, real] of this.layout?.real ?? []) if (isWithin(path, given)) return real + path.slice(given.length);
     return KERNEL_PATH.test(path) || this.poolOf(path) !== undefined ? path : undefined;
   }
 
@@ -209,7 +208,7 @@ export class Lanes {
   }
 
   private async targetOf(path: string, lane: Lane): Promise<string> {
-    for (const real of this.layout?.real.values() ?? []) if (isBelow(real, path)) return '';
+    for (const real of this.layout?.real.values() ?? []) if (isWithin(real, path)) return '';
     if (performance.now() - this.linksSinceMs > LINK_CACHE_MS) {
       this.links.clear();
       this.linksSinceMs = performance.now();

@@ -149,7 +149,7 @@ async function fork(
   };
   if (inputPath === undefined) return withInput();
   const file = await open(inputPath);
-  // It does not wait for the close: whoever waits for the program has to listen before it can have ended.
+  // Resolves before the close, so that the caller attaches its listeners before the program's exit is reported.
   return new Promise((resolve, reject) => {
     file
       .lend((input) => withInput(input).then(resolve))

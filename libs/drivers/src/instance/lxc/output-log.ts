@@ -117,7 +117,7 @@ export class OutputLog {
 
   private async linkNewFiles(): Promise<void> {
     if (!(await isNew(this.consoleFile))) return;
-    // Without its parents: the instance may have been renamed meanwhile.
+    // Not recursive: that would recreate the directory of an instance that was just renamed.
     await runStep(tolerating('EEXIST', change.mkdir(this.directory, { mode: 0o700 })));
     for (const file of [this.rotated, this.consoleFile]) {
       const last = (await this.segments()).at(-1);

@@ -30,7 +30,7 @@ export interface RunningContainer {
   readonly interception: InterceptionSupervisor | undefined;
   /** Undefined for a system container. */
   readonly dhcp: DhcpClient | undefined;
-  /** Undefined until somebody has looked. */
+  /** Undefined until the first check. */
   hasOutputLog?: boolean;
   /** Set for a failed start, whose stop is not reported: the daemon never saw the container run. */
   silent: boolean;

@@ -42,7 +42,8 @@ export class VmDisks {
     const disks = [(await this.rendered.kept(applied?.disks, root)) ?? (await this.rootOf(spec, root))];
     const shares: ShareSpec[] = [];
     for (const entry of attachedDisks(instance.expandedDevices)) {
-      const [disk, share] = [await this.rendered.kept(applied?.disks, entry), await this.rendered.kept(applied?.mounts, entry)];
+      const disk = await this.rendered.kept(applied?.disks, entry);
+      const share = await this.rendered.kept(applied?.mounts, entry);
       if (disk !== undefined) {
         disks.push(disk);
         continue;
