@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 const GRACE_MS = 3_000;
 
 /** @type {<T>(action: () => T) => T | undefined} */
-function unlessGoneOrForeign(action) {
+export function unlessGoneOrForeign(action) {
   try {
     return action();
   } catch (error) {
@@ -15,6 +15,10 @@ function unlessGoneOrForeign(action) {
     throw error;
   }
 }
+
+/** The start of a process's command line. @param {string} pid */
+export const commandOf = (pid) =>
+  (unlessGoneOrForeign(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '').replace(/[\0\s]+/g, ' ').slice(0, 140);
 
 /** A process belongs to a test if it has inherited the test's variable, or lives in the test's own network namespace. */
 export class Leftovers {
@@ -42,8 +46,8 @@ export class Leftovers {
 
   killNow() {
     const killed = this.#find().flatMap((pid) => {
-      const command = unlessGoneOrForeign(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
-      return unlessGoneOrForeign(() => process.kill(Number(pid), 'SIGKILL')) ? [command.replace(/[\0\s]+/g, ' ').slice(0, 140)] : [];
+      const command = commandOf(pid);
+      return unlessGoneOrForeign(() => process.kill(Number(pid), 'SIGKILL')) ? [command] : [];
     });
     if (this.#network !== undefined) closeSync(this.#network);
     this.#network = undefined;

@@ -7,7 +7,7 @@
  * @property {string[]} failed
  * @property {string[]} skipped Each with its reason.
  * @property {string[]} [flaky] Failed at first, and passed when the file was repeated.
- * @property {boolean} [hasCrashed] Node crashed while it ran the file.
+ * @property {boolean} [hasNoVerdict] The process crashed or hung.
  * @property {boolean} [isSample] The file ran only some of its generated cases.
  * @property {boolean} [wasRepeated]
  * @property {string[]} [leftRunning] Processes that had to be killed afterwards.

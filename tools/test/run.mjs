@@ -2,6 +2,7 @@
 import { availableParallelism, totalmem } from 'node:os';
 import { basename } from 'node:path';
 import { durationOf } from './durations.mjs';
+import { limitMsOf } from './hangs.mjs';
 import { LANES, runInLanes } from './lanes.mjs';
 import { cache, isDebianRoot } from './place.mjs';
 import { canMakeNamespaces, runCommand, runJest, runPreparation } from './processes.mjs';
@@ -96,7 +97,7 @@ export class TestRun {
   #toRepeat() {
     const failed = this.#tasks.filter((task) => {
       const result = this.results.get(nameOf(task));
-      return result !== undefined && (task.suite.usesHost || result.hasCrashed) && result.failed.length > 0 && !result.wasRepeated;
+      return result !== undefined && (task.suite.usesHost || result.hasNoVerdict) && result.failed.length > 0 && !result.wasRepeated;
     });
     return failed.length <= MAX_REPEATED ? failed : [];
   }
@@ -166,8 +167,9 @@ export class TestRun {
   /** @param {Suite} suite @param {Task[]} tasks */
   async #execute({ tier, command, environment, path }, tasks) {
     const env = { ...this.#env, ...environment, ...(path === undefined ? {} : { PATH: `${path()}:${this.#env.PATH}` }) };
-    if (command !== undefined) return [await runCommand(command, { ...env, ...(tier === 'check' ? RARER_GO_GC : {}) })];
+    const limitMs = Math.max(...tasks.map(limitMsOf));
+    if (command !== undefined) return [await runCommand(command, { ...env, ...(tier === 'check' ? RARER_GO_GC : {}) }, limitMs)];
     const files = tasks.flatMap(({ file }) => file ?? []);
-    return runJest({ files, env: { ...env, ...FASTER_STARTS }, ownNetwork: this.#tier !== 'check' && this.#ownsHost });
+    return runJest({ files, env: { ...env, ...FASTER_STARTS }, ownNetwork: this.#tier !== 'check' && this.#ownsHost, limitMs });
   }
 }

@@ -73,6 +73,20 @@ test('a crash of Node names the file that was running, which is repeated once, a
   expect(['once', 'always', ...others].map((name) => seedsOf(name).length)).toEqual([2, 2, ...others.map(() => 1)]);
 });
 
+test('a file that blocks is killed, named with the program that it waits for, and repeated once', () => {
+  addTest(
+    'libs/a',
+    'blocking',
+    `import { spawnSync } from 'node:child_process';
+    test('blocks', () => void (runs === 1 && spawnSync('sleep', ['3600'])));`,
+  );
+  write(
+    'tools/test/hangs.mjs',
+    readFileSync(join(root, 'tools/test/hangs.mjs'), 'utf8').replace('GRACE_SECONDS = 600', 'GRACE_SECONDS = 25'),
+  );
+  expect(run().stdout).toMatch(/^Flaky.*\n {2}libs\/a\/blocking.test.ts: .*hung: .*; sleep 3600 \[.*\n1 passed, 0 failed\n$/m);
+});
+
 test('skipped tests are printed with their reason, one without a reason fails like an uncaught error, and a leftover process is killed', () => {
   addTest(
     'libs/a',

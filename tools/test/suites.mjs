@@ -22,7 +22,7 @@ export const TIERS = /** @type {const} */ (['check', 'test', 'ci', 'all']);
  * @property {boolean} [isVariant] It runs files of other suites under different conditions.
  * @property {string[]} [command] Runs instead of jest.
  * @property {string[]} [sources] With `--changed` it runs only if one of these or of its tests has changed. Default: any file.
- * @property {boolean} [usesHost] It depends on the host's timing, so a failed file is repeated once. Other files are repeated only if Node crashed.
+ * @property {boolean} [usesHost] It depends on the host's timing, so a failed file is repeated once. Other files are repeated only if Node crashed or hung.
  * @property {boolean} [needsRoot]
  * @property {'one' | 'all'} [cores] It keeps so many cores busy, so it runs after the suites that share them.
  * @property {boolean} [sharesProcesses] Its test files share a few processes instead of getting one each.

@@ -1,5 +1,5 @@
 /** What a jest process has done so far. Jest writes its own report only at the end, so a crash of Node would lose all of it. */
-import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, statSync } from 'node:fs';
 
 /**
  * @typedef {object} Progress
@@ -9,6 +9,9 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 
 /** @type {(report: string, progress: Progress) => void} */
 export const recordProgress = (report, progress) => appendFileSync(`${report}.progress`, `${JSON.stringify(progress)}\n`);
+
+/** When a file last began or ended. @param {string} report */
+export const lastProgressMs = (report) => statSync(`${report}.progress`, { throwIfNoEntry: false })?.mtimeMs;
 
 /** @param {string} report The path of jest's report. @returns By the path of the test file. */
 export function readProgress(report) {

@@ -1,0 +1,23 @@
+/** Jest's timeouts cannot end a synchronous call, so the runner has a deadline of its own. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { durationOf } from './durations.mjs';
+import { commandOf, unlessGoneOrForeign } from './leftovers.mjs';
+
+const GRACE_SECONDS = 600;
+/** A busy host takes so many times longer. */
+const SLOWDOWN = 3;
+
+/** The slow suites prepare emulated hosts as they go, and have no deadline. @param {import('./select.mjs').Task} task */
+export const limitMsOf = (task) => (task.suite.tier === 'all' ? Infinity : (GRACE_SECONDS + SLOWDOWN * durationOf(task)) * 1000);
+
+/**
+ * @param {string} pid
+ * @returns {string[]} The process and its descendants, each with the kernel function in which it waits.
+ */
+export function waitingProcesses(pid) {
+  /** @param {string} file */
+  const read = (file) => unlessGoneOrForeign(() => readFileSync(`/proc/${file}`, 'utf8')) ?? '';
+  const all = unlessGoneOrForeign(() => readdirSync('/proc')) ?? [];
+  const children = all.filter((name) => /^\d+$/.test(name) && read(`${name}/status`).includes(`\nPPid:\t${pid}\n`));
+  return [`${commandOf(pid).trim()} [${read(`${pid}/wchan`)}]`, ...children.flatMap(waitingProcesses)];
+}
