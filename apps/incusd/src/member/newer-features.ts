@@ -13,6 +13,7 @@ import { loggingTargets } from '@incus/api/server/logging-config.js';
 import type { CallName } from './internal-calls.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '@incus/api/values/backup-keys.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 
 /*
  * Everything that a member of an older release would ignore, refuse or misread, each with the schema version of the release that
@@ -78,6 +79,9 @@ const cpuTopology: Uses = ({ config }) => (isCpuTopology(config['limits.cpu']) ?
 
 const refreshEvacuation: Uses = ({ config }) =>
   config['cluster.evacuate'] === 'refresh-migrate' ? ['cluster.evacuate to refresh-migrate'] : [];
+
+const shortReplicationInterval: Uses = ({ config }) =>
+  replicationIntervalMs(config) < 5_000 ? ['replication.interval to less than 5s'] : [];
 
 const lastStateAutostart: Uses = ({ config }) => (config['boot.autostart'] === 'last-state' ? ['boot.autostart to last-state'] : []);
 
@@ -179,6 +183,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [keysBelow('healthcheck.'), 22],
   [keysBelow('replication.'), 21],
   [key('replication.max_age'), 24],
+  [shortReplicationInterval, 25],
   [refreshEvacuation, 21],
   [cpuTopology, 19],
   [key('security.protection.start'), 22],

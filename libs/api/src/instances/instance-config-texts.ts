@@ -73,7 +73,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'replication.members': [
     'Cluster members that keep a copy for failover, separated by commas. `@GROUP` stands for all servers of a group.',
   ],
-  'replication.interval': ['The age that a copy should not exceed, from `5s` to `24h`.', '`5m`'],
+  'replication.interval': ['The age that a copy should not exceed, from `2s` to `24h`.', '`5m`'],
   'replication.max_age': [
     'Healing does not start a copy that lacks the changes of a longer time, such as `15m`. `incus replication failover` still does.',
     'no limit',

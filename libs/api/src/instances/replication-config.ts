@@ -6,7 +6,8 @@ import type { Check } from '../values/value-checks.js';
 import { REPLICATION_INTERVAL, REPLICATION_MAX_AGE, REPLICATION_MEMBERS } from './replication.js';
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 };
-const INTERVAL_MS = { min: 5_000, usual: 300_000, max: 86_400_000 };
+const INTERVAL_MS = { min: 2_000, usual: 300_000, max: 86_400_000 };
+const MAX_AGE_MS = { min: 5_000, max: Infinity };
 const ENTRIES_MAX = 32;
 
 /** Names of members, and of groups with their `@`. Empty: the instance is not replicated. */
@@ -16,10 +17,10 @@ export const replicationEntries = (config: ConfigMap): string[] =>
 export const replicationIntervalMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_INTERVAL] ?? '') ?? INTERVAL_MS.usual;
 
 /** How much a failover by healing may lose. */
-export const replicationMaxAgeMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_MAX_AGE] ?? '', Infinity) ?? Infinity;
+export const replicationMaxAgeMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_MAX_AGE] ?? '', MAX_AGE_MS) ?? Infinity;
 
 export const replicationMaxAgeError: Check = (value) =>
-  value === '' || parseInterval(value, Infinity) !== undefined
+  value === '' || parseInterval(value, MAX_AGE_MS) !== undefined
     ? undefined
     : `Invalid age ${quote(value)}: expected a number with s, m or h, of at least 5s`;
 
@@ -33,10 +34,10 @@ export const replicationMembersError: Check = (value) => {
 export const replicationIntervalError: Check = (value) =>
   value === '' || parseInterval(value) !== undefined
     ? undefined
-    : `Invalid interval ${quote(value)}: expected a number with s, m or h, from 5s to 24h`;
+    : `Invalid interval ${quote(value)}: expected a number with s, m or h, from 2s to 24h`;
 
-function parseInterval(text: string, maxMs = INTERVAL_MS.max): number | undefined {
+function parseInterval(text: string, { min, max }: Record<'min' | 'max', number> = INTERVAL_MS): number | undefined {
   const [, count, unit = ''] = /^(\d{1,5})([smh])$/.exec(text) ?? [];
   const ms = Number(count) * (UNIT_MS[unit] ?? 0);
-  return ms >= INTERVAL_MS.min && ms <= maxMs ? ms : undefined;
+  return ms >= min && ms <= max ? ms : undefined;
 }
