@@ -4,6 +4,13 @@ import type { Migration } from './migrate.js';
 export const migration: Migration = {
   version: 25,
   sql: `
+  CREATE TABLE nodes_declared_off (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL,
+    UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
+  CREATE TABLE nodes_awaited (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, since TEXT NOT NULL,
+    UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
+  CREATE TABLE cluster_shutdown_members (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, state TEXT NOT NULL,
+    power_off INTEGER NOT NULL, daemon_boot TEXT NOT NULL, message TEXT NOT NULL,
+    UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
   CREATE TABLE nodes_returns (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL,
     UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
   `,
