@@ -5,7 +5,7 @@ import { expiry } from './checks/credentials.js';
 import { etcdQuota, hardware, unrepaired } from './checks/host.js';
 import { clocks, members, quorum, replicas, versions } from './checks/members.js';
 import { meshes } from './checks/meshes.js';
-import { healthChecks, instances, snapshots, unapplied, warnings } from './checks/objects.js';
+import { healthChecks, instances, snapshots, unapplied } from './checks/objects.js';
 import { notifications } from './checks/notifications.js';
 import { placement } from './checks/placement.js';
 import { failovers, restores } from './checks/protection.js';
@@ -13,6 +13,7 @@ import { replication } from './checks/replication.js';
 import { disks, pools } from './checks/storage.js';
 import { hasFailed } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
+import { lastingWarnings, warnings } from './checks/warnings.js';
 
 /** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/clusters/health.md`. */
 const CHECKS: Readonly<Record<string, Check>> = {
@@ -46,7 +47,8 @@ export const FINDINGS_PER_CHECK = 100;
 
 /** Computes the report from the facts alone. */
 export function judge(facts: ClusterFacts): HealthReport {
-  const all = withoutRepeatedWarnings(Object.entries(CHECKS).flatMap(([name, check]) => findingsOf(name, check, facts))).sort(
+  const present = withoutRepeatedWarnings(Object.entries(CHECKS).flatMap(([name, check]) => findingsOf(name, check, facts)));
+  const all = [...present, ...findingsOf('warning', lastingWarnings, facts)].sort(
     (a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'),
   );
   const counts = new Map<string, number>();

@@ -3,7 +3,10 @@ import type { NotificationItem } from '@incus/api/cluster/notification-target.js
 import type { EventLifecycle } from '@incus/api/server/event.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
+import { isLastingWarning } from '@incus/api/server/warning-types.js';
+import { findWarning } from '@incus/db/repositories/server/warnings.repository.js';
 import { duration, named } from '../health/checks/check.js';
+import { warningFinding } from '../health/checks/warnings.js';
 
 /** While a target is down, the oldest are dropped. */
 const KEPT_MAX = 1000;
@@ -18,12 +21,24 @@ const MESSAGES: Readonly<Record<string, (event: EventLifecycle) => string>> = {
     `Member ${quote(decodeURIComponent(source.split('/').at(-1) ?? ''))} was lost, and the cluster has taken over the instances that can fail over`,
 };
 
+/** Each occurrence of a lasting warning is an event too. That of a failover has its lifecycle event. */
+function occurrencesIn(store: Store, changes: Commit['changes']): NotificationItem[] {
+  return changes.flatMap(({ table, before, after }): NotificationItem[] => {
+    if (table !== 'warnings' || after === undefined || before?.['count'] === after['count']) return [];
+    const warning = store.readNow((view) => findWarning(view, String(after['uuid'])));
+    if (warning === undefined || !isLastingWarning(warning.kind)) return [];
+    if (warning.kind === 'failedOver' && warning.entity?.path[0] === 'instances') return [];
+    const finding = warningFinding({ ...warning, message: String(after['last_message']) });
+    return [{ ...finding, state: 'event', check: 'warning', severity: 'critical' }];
+  });
+}
+
 /** Every member keeps these events, so that a new leader can send those that the old one has not. */
 export class NotableEvents {
   private kept: { readonly revision: number; readonly item: NotificationItem }[] = [];
 
   /** @returns Whether the commit has such an event. */
-  note({ revision, events }: Commit): boolean {
+  note(store: Store, { revision, events, changes }: Commit): boolean {
     const items = events.flatMap(({ lifecycle }): NotificationItem[] => {
       const { action: check, source: entity_url } = lifecycle;
       const message = MESSAGES[check]?.(lifecycle);
@@ -31,6 +46,7 @@ export class NotableEvents {
         ? []
         : [{ state: 'event', check, severity: 'critical', member: '', entity_url, message, advice: '', commands: [] }];
     });
+    items.push(...occurrencesIn(store, changes));
     if (items.length > 0) this.kept = [...this.kept, ...items.map((item) => ({ revision, item }))].slice(-KEPT_MAX);
     return items.length > 0;
   }
@@ -41,7 +57,7 @@ export class NotableEvents {
     // The history has a limited length, and a target that has had nothing to hear may be far behind it.
     for (let count = store.revision - revision; count > 0; count >>= 1) {
       try {
-        for (const commit of store.commitsAfter(store.revision - count)) this.note(commit);
+        for (const commit of store.commitsAfter(store.revision - count)) this.note(store, commit);
         return;
       } catch (error) {
         if (!(error instanceof Fault) || error.kind !== 'precondition') throw error;

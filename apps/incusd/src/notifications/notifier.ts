@@ -62,7 +62,7 @@ export class Notifier {
 
   private hear(commit: Commit): void {
     if (commit.changes.some(({ table }) => table === 'notification_targets')) this.follow();
-    if (this.paceMs === 0 || !this.events.note(commit)) return;
+    if (this.paceMs === 0 || !this.events.note(this.store, commit)) return;
     this.looks.cancel();
     this.looks.after(GATHERED_MS);
   }

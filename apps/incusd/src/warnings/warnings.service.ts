@@ -3,7 +3,7 @@ import { Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Warning, WarningPut } from '@incus/api/server/warning.js';
-import { type WarningEntity, type WarningKind, WARNING_TYPES } from '@incus/api/server/warning-types.js';
+import { isLastingWarning, WARNING_TYPES, type WarningEntity, type WarningKind } from '@incus/api/server/warning-types.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import {
   deleteWarning,
@@ -20,7 +20,7 @@ import {
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { clock } from '../clock.js';
-import type { Loop } from '../loop.js';
+import { Loop } from '../loop.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { lifecycleEvent } from '../events/event-hub.js';
 import { Log } from '../log.js';
@@ -28,6 +28,7 @@ import { StoreOf } from '../store.port.js';
 import { type TrustedClock, TrustedClockOf } from '../member/trusted-clock.js';
 
 const DAY_MS = 24 * 3600 * 1000;
+const RETRY_MS = 5_000;
 
 /** Something a feature has to tell the operator about this member. */
 export interface Report {
@@ -36,6 +37,8 @@ export interface Report {
   readonly entity?: { readonly type: WarningEntity; readonly id: number };
   /** Key of the project it is in. */
   readonly projectId?: number;
+  /** It comes from work that is retried, so the same message again is not a new occurrence. */
+  readonly isRetried?: boolean;
 }
 
 /** As the debugging interface takes it: -1 for no entity. */
@@ -54,12 +57,21 @@ export interface DebugWarning {
  * 1. Reporting never fails: whoever reports has trouble enough. What could not be written is in the log.
  * 2. Reports are written one after the other, so that what was over stays over.
  * 3. What this member did not see again since it started is over; what has been over for a day is forgotten.
+ * 4. A lasting warning is reported only once, so its write is retried while the database is unavailable. It is never over.
  */
 @Injectable()
 export class WarningsService {
   private readonly startedAt = clock.timestamp();
   private readonly pruning: Loop;
   private writing: Promise<void> = Promise.resolve();
+  /** The writes of lasting warnings that found the database unavailable. */
+  private readonly postponed: (() => Promise<void>)[] = [];
+  private readonly retries = new Loop(
+    async () => {
+      for (const work of this.postponed.splice(0)) this.writeLasting(work);
+    },
+    (err) => this.log.error({ err }, 'could not store a warning'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -80,6 +92,7 @@ export class WarningsService {
 
   async stop(): Promise<void> {
     await this.pruning.stop();
+    await this.retries.stop();
     await this.writing;
   }
 
@@ -123,17 +136,18 @@ export class WarningsService {
     }
   }
 
-  report({ kind, message, entity, projectId }: Report): void {
-    const seen = { message, at: clock.timestamp(), uuid: randomUUID() };
+  report({ kind, message, entity, projectId, isRetried }: Report): void {
+    const seen = { message, isRetried, at: clock.timestamp(), uuid: randomUUID() };
     const { cluster } = this.store;
-    this.write(() =>
+    const work = (): Promise<void> =>
       this.store.transaction(async (tx) => {
         // The server joined a cluster or left one since: what is wrong is reported again, with the keys of the database that it has now.
         const { id: nodeId } = this.thisMember;
         if (this.store.cluster === cluster && findNodeById(tx, nodeId) !== undefined)
           putWarning(tx, { kind, nodeId, projectId, entity }, seen);
-      }),
-    );
+      });
+    if (isLastingWarning(kind)) this.writeLasting(work);
+    else this.write(work);
   }
 
   /** It is over, if it ever was. Each member has its own part of a network or pool, so it resolves only its own warnings of those. */
@@ -149,6 +163,17 @@ export class WarningsService {
         for (const uuid of openWarnings(tx, what, nowMs)) setWarningStatus(tx, uuid, 'resolved', at);
       });
     });
+  }
+
+  private writeLasting(work: () => Promise<void>): void {
+    this.write(() =>
+      work().catch((error: unknown) => {
+        if (!(error instanceof Fault) || error.kind !== 'unavailable') throw error;
+        this.log.warn({ reason: error.message }, 'could not store a warning; retrying');
+        this.postponed.push(work);
+        this.retries.after(RETRY_MS);
+      }),
+    );
   }
 
   private write(work: () => Promise<void>): void {

@@ -6,10 +6,13 @@ interface WarningType {
   readonly code: number;
   readonly text: string;
   readonly severity: 'low' | 'moderate' | 'high';
+  /** It reports something that has happened, not a state. So it is never resolved, and each occurrence makes it new again. */
+  readonly isLasting?: true;
 }
 
 const low = (code: number, text: string): WarningType => ({ code, text, severity: 'low' });
 const high = (code: number, text: string): WarningType => ({ code, text, severity: 'high' });
+const lasting = (code: number, text: string): WarningType => ({ ...high(code, text), isLasting: true });
 
 export const WARNING_TYPES = {
   undefined: low(0, 'Undefined warning'),
@@ -54,7 +57,9 @@ export const WARNING_TYPES = {
   openFgaWithoutTags: low(1049, 'The OpenFGA model has no security tags'),
   backupFailed: high(1050, 'A scheduled backup failed or is overdue'),
   serverBackupIncomplete: low(1059, 'The backup of the server lacks current settings of a member'),
-  failedOver: high(1060, 'An instance was started from a copy'),
+  failedOver: lasting(1060, 'An instance was started from a copy'),
+  guestFrozen: lasting(1061, 'An instance was frozen by the fence'),
+  guestKilled: lasting(1062, 'An instance was killed by the fence'),
   floatingAddressNotHeld: high(1080, 'A floating address cannot be held'),
   watchdogNotArmed: high(1070, 'The watchdog of the host is not in use'),
 } as const satisfies Record<string, WarningType>;
@@ -66,6 +71,8 @@ const BY_CODE: ReadonlyMap<number, WarningKind> = new Map(
 );
 
 export const warningKindOf = (code: number): WarningKind | undefined => BY_CODE.get(code);
+
+export const isLastingWarning = (kind: WarningKind | undefined): boolean => kind !== undefined && 'isLasting' in WARNING_TYPES[kind];
 
 /** What a warning may be about. Their numbers, too, are those of Incus. */
 export const WARNING_ENTITIES = {

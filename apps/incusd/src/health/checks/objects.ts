@@ -1,8 +1,6 @@
-import { WARNING_TYPES } from '@incus/api/server/warning-types.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../access/caller.js';
 import type { AppliedObject } from '../../member/apply-failures.js';
-import type { ClusterFacts } from '../facts/cluster-facts.js';
 import { type Check, duration, incus, named, ofEachMember, onHost } from './check.js';
 
 const APPLIED: Readonly<Record<AppliedObject['type'], { readonly noun: string; readonly path: string; readonly edit: string }>> = {
@@ -67,21 +65,3 @@ export const snapshots: Check = ofEachMember(({ snapshots: { overdue }, clock },
     };
   }),
 );
-
-const isDiskChecked = ({ members, self }: ClusterFacts, member: string): boolean =>
-  members.some(({ name, isFull, answer }) => (self === '' || name === member) && (isFull || answer.kind === 'facts'));
-
-/** Warnings of high severity and failed autostarts. They are all that is known about the objects on members of older releases. */
-export const warnings: Check = (facts) =>
-  facts.warnings
-    .filter(({ kind }) => WARNING_TYPES[kind].severity === 'high' || kind === 'autostartFailure')
-    .filter(({ kind }) => kind !== 'backupFailed')
-    .filter(({ kind, location }) => kind !== 'diskFull' || !isDiskChecked(facts, location))
-    .map(({ uuid, kind, location, entity, message }) => ({
-      severity: kind === 'diskFull' || kind === 'storagePoolUnavailable' ? 'critical' : 'warning',
-      member: facts.self === '' ? '' : location,
-      entity_url: entity === undefined ? '' : link(entity.project, ...entity.path),
-      message: `${WARNING_TYPES[kind].text}${entity === undefined ? '' : ` (${named(entity.path.at(-1) ?? '', entity.project)})`}: ${message}`,
-      advice: 'Fix the cause, or acknowledge the warning if you accept it',
-      commands: [incus('warning show', [uuid]), incus('warning acknowledge', [uuid])],
-    }));

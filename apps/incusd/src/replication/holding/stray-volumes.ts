@@ -41,6 +41,7 @@ export class StrayVolumes {
     const warn = (outcome: string): void =>
       this.warnings.report({
         kind: 'failedOver',
+        isRetried: true,
         message: `What this member had of volume ${quote(current.name)} when it was lost ${outcome}`,
         entity: { type: 'storageVolume', id: current.id },
       });

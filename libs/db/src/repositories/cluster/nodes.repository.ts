@@ -8,6 +8,7 @@ import { replicasOn } from '../replication/replicas.repository.js';
 import { renameInReplication } from '../replication/replication-names.js';
 import { IS_SHARED } from '../storage/storage-volume-rows.js';
 import { listBuckets } from '../storage/storage-bucket-rows.js';
+import { keepLastingWarnings } from '../server/warnings.repository.js';
 
 /** Numbers in the `state` column, as Incus has them. A pending member is joining: nobody is shown it yet. */
 export const NODE_STATES = { created: 0, pending: 1, evacuated: 2, evacuating: 3, restoring: 4 } as const;
@@ -198,6 +199,7 @@ export const setNodeState = (tx: Tx, id: number, state: NodeState): void =>
 export function deleteNode(tx: Tx, id: number): void {
   forgetCertificate(tx, id);
   tx.run(`DELETE FROM images WHERE id IN (${ONLY_ON_NODE})`, id);
+  keepLastingWarnings(tx, id);
   tx.run('DELETE FROM nodes WHERE id = ?', id);
 }
 

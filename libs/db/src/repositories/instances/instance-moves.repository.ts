@@ -7,6 +7,7 @@ import { effectiveProject } from '../projects/projects.repository.js';
 import { findStorageVolume, TYPES } from '../storage/storage-volume-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
 import { markDisksOfMoved } from '../storage/volume-users.js';
+import { moveInstanceWarnings } from '../server/warnings.repository.js';
 
 /**
  * A move is open from when it begins to when it is committed or called off, by whoever comes first: both ends may try either,
@@ -60,6 +61,7 @@ export function commitMove(
   const taken = tx.get('SELECT 1 FROM instances WHERE project_id = ? AND name = ? AND id <> ?', projectId, to.name, move.instanceId);
   if (taken !== undefined) throw conflict(`Instance "${to.name}" already exists`);
   markDisksOfMoved(tx, before.id, before, { project: to.project, nodeId: move.targetNodeId });
+  if (to.project !== from.project) moveInstanceWarnings(tx, move.instanceId, projectId);
   tx.run('UPDATE instances SET node_id = ?, project_id = ?, name = ? WHERE id = ?', move.targetNodeId, projectId, to.name, move.instanceId);
   tx.run(
     `UPDATE storage_volumes SET node_id = ?, storage_pool_id = ?, project_id = ?, name = ? WHERE name = ? AND type IN (0, 3)

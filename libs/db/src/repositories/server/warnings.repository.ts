@@ -1,12 +1,13 @@
 import { invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import {
+  isLastingWarning,
   WARNING_ENTITIES,
+  WARNING_TYPES,
   type WarningEntity,
   type WarningKind,
   warningKindOf,
   type WarningStatus,
-  WARNING_TYPES,
 } from '@incus/api/server/warning-types.js';
 import { type ConfirmedMs, isFromFuture } from '@incus/base/clock.js';
 import type { Tx, View } from '../../store/store.js';
@@ -132,10 +133,14 @@ export const listWarnings = (view: View, project: string | undefined): WarningRe
     : view.all<Row>(`${SELECT} WHERE p.name = ? ORDER BY w.id`, project)
   ).flatMap((row) => record(view, row) ?? []);
 
+export function findWarning(view: View, uuid: string): WarningRecord | undefined {
+  const row = view.get<Row>(`${SELECT} WHERE w.uuid = ?`, uuid);
+  return row === undefined ? undefined : record(view, row);
+}
+
 /** @throws Fault `not-found` */
 export function getWarning(view: View, uuid: string): WarningRecord {
-  const row = view.get<Row>(`${SELECT} WHERE w.uuid = ?`, uuid);
-  const found = row === undefined ? undefined : record(view, row);
+  const found = findWarning(view, uuid);
   if (found === undefined) throw notFound('Warning not found');
   return found;
 }
@@ -172,13 +177,21 @@ function keyOf(view: View, table: 'nodes' | 'projects', name: string, what: stri
   return row.id;
 }
 
-/** One that was seen before is counted; one that was over is new again. */
-export function putWarning(tx: Tx, key: WarningKey, seen: { readonly message: string; readonly at: string; readonly uuid: string }): void {
+interface Occurrence {
+  readonly message: string;
+  readonly at: string;
+  readonly uuid: string;
+  /** It comes from work that is retried, so the same message again is not a new occurrence. */
+  readonly isRetried?: boolean | undefined;
+}
+
+/** A known warning is counted. It is new again if it was resolved, or is of a lasting kind. */
+export function putWarning(tx: Tx, key: WarningKey, seen: Occurrence): void {
   const { kind, nodeId = null, projectId = null, entity } = key;
   const [type, id] = entity === undefined ? [null, null] : [WARNING_ENTITIES[entity.type], entity.id];
   const { code } = WARNING_TYPES[kind];
-  const known = tx.get<{ uuid: string }>(
-    'SELECT uuid FROM warnings WHERE type_code = ? AND node_id IS ? AND project_id IS ? AND entity_type_code IS ? AND entity_id IS ?',
+  const known = tx.get<Pick<Row, 'uuid' | 'status' | 'last_message'>>(
+    'SELECT uuid, status, last_message FROM warnings WHERE type_code = ? AND node_id IS ? AND project_id IS ? AND entity_type_code IS ? AND entity_id IS ?',
     code,
     nodeId,
     projectId,
@@ -186,13 +199,14 @@ export function putWarning(tx: Tx, key: WarningKey, seen: { readonly message: st
     id,
   );
   if (known !== undefined) {
+    if (seen.isRetried === true && known.last_message === seen.message) return;
+    const isNew = isLastingWarning(kind) || known.status === statusCode('resolved');
     tx.run(
-      'UPDATE warnings SET last_message = ?, last_seen_date = ?, updated_date = ?, count = count + 1, status = CASE status WHEN ? THEN ? ELSE status END WHERE uuid = ?',
+      'UPDATE warnings SET last_message = ?, last_seen_date = ?, updated_date = ?, count = count + 1, status = ? WHERE uuid = ?',
       seen.message,
       seen.at,
       seen.at,
-      statusCode('resolved'),
-      statusCode('new'),
+      isNew ? statusCode('new') : known.status,
       known.uuid,
     );
     return;
@@ -225,6 +239,19 @@ export function deleteWarning(tx: Tx, uuid: string): void {
   if (tx.run('DELETE FROM warnings WHERE uuid = ?', uuid).changes === 0) throw notFound('Warning not found');
 }
 
+/** The warnings about an instance follow it into a different project. */
+export function moveInstanceWarnings(tx: Tx, instanceId: number, projectId: number): void {
+  const sql = 'UPDATE OR IGNORE warnings SET project_id = ? WHERE entity_type_code = ? AND entity_id = ? AND project_id <> ?';
+  tx.run(sql, projectId, WARNING_ENTITIES.instance, instanceId, projectId);
+}
+
+/** Before the removal of a member: its lasting warnings stay with their instances, which may run elsewhere by now. */
+export function keepLastingWarnings(tx: Tx, nodeId: number): void {
+  const rows = tx.all<Pick<Row, 'uuid' | 'type_code'>>('SELECT uuid, type_code FROM warnings WHERE node_id = ? ORDER BY id', nodeId);
+  for (const { uuid, type_code: code } of rows)
+    if (isLastingWarning(warningKindOf(code))) tx.run('UPDATE OR IGNORE warnings SET node_id = NULL WHERE uuid = ?', uuid);
+}
+
 /** Which warnings are over. */
 export interface Resolved {
   /** Only of this member; undefined: of whichever. */
@@ -247,7 +274,7 @@ export function membersWarning(view: View, kind: WarningKind): Set<number> {
   return new Set(view.all<{ node_id: number }>(sql, WARNING_TYPES[kind].code, statusCode('resolved')).map((row) => row.node_id));
 }
 
-/** UUIDs of those that are not over yet. */
+/** UUIDs of those that can be resolved. */
 export function openWarnings(view: View, wanted: Resolved, nowMs: number): string[] {
   const { nodeId, kind, entity, before } = wanted;
   return view
@@ -264,6 +291,7 @@ export function openWarnings(view: View, wanted: Resolved, nowMs: number): strin
     )
     .filter(
       (row) =>
+        !isLastingWarning(warningKindOf(row.type_code)) &&
         (nodeId === undefined || row.node_id === nodeId) &&
         (kind === undefined || row.type_code === WARNING_TYPES[kind].code) &&
         (entity === undefined || (row.entity_type_code === WARNING_ENTITIES[entity.type] && row.entity_id === entity.id)) &&
