@@ -99,6 +99,7 @@ test('the daemon makes HTTP clients only in outgoing-calls.ts, and a project is 
   // These connect to the daemon's own socket, or to a member.
   expect(using(/^import .*\b(request|get)\b.* from 'node:https?'/m)).toEqual([
     'cluster-log/recovery-commands.ts',
+    'healing/deputy/lease-questions.ts',
     'member/member-client.ts',
     'projects/own-api.ts',
   ]);

@@ -10,6 +10,7 @@ import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { quickRepository } from '../fixtures/restic-repository.js';
 import { until } from '../fixtures/until.js';
+import { silenceHost } from '../fixtures/fence.js';
 
 jest.setTimeout(300_000);
 
@@ -202,6 +203,7 @@ withBrowser('backups and replication in the console', () => {
     await admin.row('web').getByText('Manual').waitFor();
     await admin.inspect('protection-cluster');
     await cluster.member(3).crash();
+    silenceHost(cluster.member(3).dir);
     await admin.go('/cluster');
     await admin.sees(/No heartbeat for \d+ seconds$/);
     await admin.click('Replication');

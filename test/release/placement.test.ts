@@ -9,6 +9,7 @@ import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
 import { until } from '../fixtures/until.js';
 import { Api } from '../harness/daemons/api-call.js';
+import { silenceHost } from '../fixtures/fence.js';
 
 jest.setTimeout(180_000);
 
@@ -151,6 +152,7 @@ test('healing keeps instances together, and away from the others of their label'
   const leases = "SELECT 'count ' || COUNT(*) FROM nodes_leases";
   await until(() => cluster.ok(1, 'admin', 'sql', 'global', leases).includes('count 3'), 10_000, 'the leases');
   await cluster.member(3).crash();
+  silenceHost(cluster.member(3).dir);
   await until(async () => !Object.values(await places()).includes('m3'), 30_000, 'the healing');
   await until(async () => (await instances()).every(({ status }) => status === 'Running'), 10_000, 'the starts');
   expect(await places()).toEqual({ app: 'm1', db: 'm1', w1: 'm1', w2: 'm2' });

@@ -2,6 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { ClusterInterrupter, type Holder, otherThan } from '../fixtures/interruptions/cluster-interrupter.js';
 import { until } from '../fixtures/until.js';
+import { silenceHost } from '../fixtures/fence.js';
 
 /** `interruptions.test.ts` has the changes within one member. */
 
@@ -167,6 +168,7 @@ describe('a replicated instance', () => {
     await until(() => bed.value('SELECT count(*) FROM nodes_leases WHERE lease_ms > 0') === '3', WAIT_MS, 'the leases');
     const newer = mark(lost, VOLUMES);
     await bed.cluster.member(lost).crash();
+    silenceHost(bed.cluster.member(lost).dir);
     expect(await bed.killUntil(heir, () => !markers(heir, [...VOLUMES, SNAPSHOT]).includes('lost'))).toBeGreaterThan(1);
     await bed.eventually('config', 'set', 'cluster.healing_threshold=0');
     expect(await bed.killUntil(lost, () => !hasVolumes(lost))).toBeGreaterThan(1);

@@ -128,8 +128,8 @@ test('a lost quorum stops only the instances that another member could start, an
   pair.ok('config', 'set', 'tied', 'replication.members=m2');
   await untilExempt(1);
   await Promise.all([pair.member('w').crash(), pair.member('m2').crash()]);
-  await until(() => hasExpired('m1') && !pair.runsOn('m1', 'web'), WAIT_MS, 'the fence');
-  expect(pair.runsOn('m1', 'tied')).toBe(true);
+  await until(() => hasExpired('m1') && !pair.isActiveOn('m1', 'web'), WAIT_MS, 'the fence');
+  expect(pair.isActiveOn('m1', 'tied')).toBe(true);
   await Promise.all([pair.member('m2').launch(), pair.member('w').launch()]);
   await pair.untilRunsOn('m1', 'web');
 });

@@ -7,8 +7,9 @@ import { freeClusterPort } from '../fixtures/free-port.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { until } from '../fixtures/until.js';
 import { enableCluster } from '../fixtures/log-engine.js';
+import { silenceHost } from '../fixtures/fence.js';
 
-/** Two members with real containers on a directory that both see; one loses its daemon for good. */
+/** Two members with real containers on a directory that both see; one is lost. */
 
 const HEALED_MS = 120_000;
 
@@ -39,7 +40,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 }, 120_000);
 
-test('a container whose daemon was killed ends, and runs on the other member with what it had written', async () => {
+test('a container whose host is cut off ends without its daemon, and runs on the other member with what it had written', async () => {
   one.ok(['launch', 'bb', 'c1', '--target', 'm2']);
   one.ok(['exec', 'c1', '--', 'sh', '-c', 'echo kept > /root/note']);
   one.ok(['config', 'set', 'cluster.offline_threshold=11', 'cluster.healing_threshold=11']);
@@ -47,6 +48,7 @@ test('a container whose daemon was killed ends, and runs on the other member wit
   const promised = (): string => one.ok(['admin', 'sql', 'global', 'SELECT name FROM nodes JOIN nodes_leases ON node_id = nodes.id']);
   await until(() => promised().includes('m2'), HEALED_MS, 'the member to have promised to end it');
   await two.crash();
+  silenceHost(two.dir);
   await until(() => state() === 'RUNNING,m1', HEALED_MS, 'it to run on the other member');
   expect(one.ok(['exec', 'c1', '--', 'cat', '/root/note'])).toBe('kept\n');
 

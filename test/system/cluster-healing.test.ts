@@ -7,6 +7,7 @@ import { isRunning, signalProcess } from '@incus/drivers/host/kernel/detached.js
 import { readRunRecord } from '@incus/drivers/instance/run-record.js';
 import { until } from '../fixtures/until.js';
 import { DaemonGroup, type Machine } from '../harness/daemons/daemon-group.js';
+import { silenceHost } from '../fixtures/fence.js';
 
 /**
  * Four members on machines of their own, two of which are lost at once: one is cut off, and the daemon of the other stands
@@ -108,6 +109,7 @@ test('what ran on members that are lost runs elsewhere, and never twice', async 
     group.lan.cut(cutOff.at, at);
   }
   paused.daemon.pause();
+  silenceHost(paused.dir);
   // Nothing may go by the time of day.
   cutOff.clock?.jump(-3600);
   for (const name of ['c3', 'c4']) {

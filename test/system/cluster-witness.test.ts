@@ -10,6 +10,7 @@ import { TestDaemon } from '../fixtures/daemon.js';
 import { freeClusterPort } from '../fixtures/free-port.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { until } from '../fixtures/until.js';
+import { silenceHost } from '../fixtures/fence.js';
 
 /** Two servers on fake drivers, and a witness with the real ones that cannot find LXC, QEMU or the network tools. */
 
@@ -146,6 +147,7 @@ test('when the leading server is killed, its instance is healed, and the history
   const { id } = JSON.parse(m1.ok(['query', '-X', 'POST', '/1.0/instances/c3', '-d', '{"migration":true}'])) as Operation;
   await leads('m1', m1);
   await m1.crash();
+  silenceHost(m1.dir);
   await leads('m2', witness);
   expect(witness.incus(['operation', 'list', '--all'], OURS).stderr).toContain('The list lacks the operations of member "m1"');
   await until(() => witness.incus(['list', 'c1', '--format', 'csv', '--columns', 'sL']).stdout === 'RUNNING,m2\n', PATIENCE_MS, 'healing');

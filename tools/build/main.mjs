@@ -65,6 +65,7 @@ const BUNDLES = [
       'incusd-webauthn.cjs',
       'incusd-smtp.cjs',
       'incusd-s3.cjs',
+      'incusd-deputy.cjs',
       'incusd-parsers.cjs',
       'lxd-to-incus.cjs',
     ].map((name) => `apps/incusd/dist/${name}`),

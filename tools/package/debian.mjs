@@ -159,6 +159,7 @@ const PACKAGES = {
         'incusd-webauthn.cjs',
         'incusd-smtp.cjs',
         'incusd-s3.cjs',
+        'incusd-deputy.cjs',
         'incusd-parsers.cjs',
         'lxd-to-incus.cjs',
       ])

@@ -127,6 +127,8 @@ import { BgpPrefixes } from './networks/bgp/bgp-prefixes.js';
 import { MeshTargetsReconciler } from './networks/load-balancers/mesh-targets.reconciler.js';
 import { StackRecovery } from './stacks/stack-recovery.js';
 import { StallWatch } from './health/facts/stall-watch.js';
+import { AnnouncedRestart } from './healing/announced-restart.js';
+import { FrozenGuests } from './healing/frozen-guests.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -260,7 +262,10 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(Handovers),
     nest.get(SharedInstances),
     { start: () => nest.get(LeaseKeeper).relieve() },
+    { start: () => nest.get(GuestLeases).watchGuests() },
+    nest.get(AnnouncedRestart),
     nest.get(LeaseRenewer),
+    nest.get(FrozenGuests),
     nest.get(StalledLease),
     nest.get(HostWatchdog),
     nest.get(VolumeSurrender),
@@ -359,7 +364,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     },
     { start: () => void recoverStacks(nest, lifecycle).catch(logFailure('could not recover the interrupted updates of stacks')) },
     nest.get(OwnReboot),
-    { stop: ({ host }) => (host ? shutdown.announce() : undefined) },
+    { stop: ({ host }) => (host ? shutdown.announce() : nest.get(AnnouncedRestart).announce()) },
     { stop: ({ host }) => (host ? floating.leave() : undefined) },
   ];
 }

@@ -125,7 +125,7 @@ struct sockaddr_un supervisor_address(int run_dir);
 void watchdog_serve(const char *run_dir, bool is_wanted);
 bool watchdog_is_armed(void);
 
-/* fence.c: whether the start of an instance may go on, or it may be another member's by now. */
+/* fence-lease.c: whether the start of an instance may go on, or it may be another member's by now. */
 bool may_start(const char *run_dir, const char *key);
 
 /* init.c: the offsets in the order of an application container. The daemon and dhcp.c each set their byte to '1'. */

@@ -31,7 +31,7 @@ const RULES = 'rules';
 const START = 'start';
 
 const TABLES: ReadonlySet<string> = new Set([...LISTENER_TABLES, 'networks_config', 'config']);
-const MEMBER_TABLES: ReadonlySet<string> = new Set(['floating_holders', 'nodes', 'nodes_roles', 'nodes_shutdowns']);
+const MEMBER_TABLES: ReadonlySet<string> = new Set(['floating_holders', 'nodes', 'nodes_roles', 'nodes_shutdowns', 'nodes_restarts']);
 
 /** Decides which floating addresses this member takes, keeps and gives up. Every member does so for itself (decision 80). */
 @Injectable()

@@ -2,7 +2,13 @@ import { randomUUID } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { type FenceRecord, findFence, findLeaseMs, putFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import {
+  type FenceRecord,
+  finalizeFence,
+  findFence,
+  findLeaseMs,
+  putFence,
+} from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
@@ -29,6 +35,7 @@ export class FenceWait {
     const { fence, leaseMs } = await this.store.transaction(async (tx) => {
       const [promisedMs, found] = [requireLeaseMs(tx, node), findFence(tx, node.id)];
       if (found === undefined) putFence(tx, fresh);
+      else finalizeFence(tx, node.id);
       return { fence: found ?? fresh, leaseMs: promisedMs };
     });
     const lifted = new AbortController();

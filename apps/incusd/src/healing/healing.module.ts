@@ -29,25 +29,37 @@ import { VolumeSurrender } from './volume-surrender.js';
 import { StalledMembers } from './stalled-members.js';
 import { StalledLease } from './stalled-lease.js';
 import { LeasesController } from './leases.controller.js';
+import { AnnouncedRestart } from './announced-restart.js';
+import { FenceReports } from './fence-reports.js';
+import { FrozenGuests } from './frozen-guests.js';
+import { LeaseConfirmations } from './lease-confirmations.js';
+import { LeaseDeputy } from './lease-deputy.js';
+import { OwnLease } from './own-lease.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ReplicationModule, ServerModule, StorageModule],
   controllers: [FailoverController, LeasesController, PoolAnswersController],
   providers: [
+    AnnouncedRestart,
     FailoverPlans,
     Failovers,
     ManualFailover,
     FenceRecovery,
+    FenceReports,
     FenceWait,
+    FrozenGuests,
     HostWatchdog,
     IdleVolumes,
     LatePools,
+    LeaseConfirmations,
+    LeaseDeputy,
     LeaseKeeper,
     HealingService,
     LeaseRenewer,
     LeaseExemptionsReconciler,
     MemberHealing,
     OrderlyShutdown,
+    OwnLease,
     PoolEvacuation,
     SharedInstances,
     SilentPools,

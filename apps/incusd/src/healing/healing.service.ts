@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { findFence, findLeaseMs, putFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { findFence, findLeaseMs, putFence, putTentativeFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -57,7 +57,7 @@ export class HealingService {
     await this.loop.stop();
   }
 
-  /** The member has lifted its fence. */
+  /** The member's fence was lifted or withdrawn. */
   private welcome(nodeId: number): void {
     const node = this.peers.find(nodeId);
     if (node?.state !== 'created' || this.store.log.status().role !== 'leader') return;
@@ -85,7 +85,9 @@ export class HealingService {
     const { leaseMs, fence } = this.store.readNow((view) => ({ leaseMs: findLeaseMs(view, node.id), fence: findFence(view, node.id) }));
     if (leaseMs === undefined || node.state === 'evacuated' || silentMs < suspicionMsOf(thresholdMs)) return;
     if (fence === undefined) {
-      if (!isStalled || (await this.stalled.shouldFence(node, silentMs, thresholdMs))) await this.fence(node);
+      if (!isStalled && !this.peers.isHostUp(node)) await this.fence(node, putTentativeFence);
+      // A stalled member keeps asking for its lease, which would withdraw a tentative fence.
+      if (isStalled && (await this.stalled.shouldFence(node, silentMs, thresholdMs))) await this.fence(node, putFence);
       return;
     }
     const fencedMs = now - since(this.fencedSince, fence.token, now);
@@ -98,13 +100,13 @@ export class HealingService {
     );
   }
 
-  private async fence(node: NodeRecord): Promise<void> {
+  private async fence(node: NodeRecord, put: typeof putFence): Promise<void> {
     const token = randomUUID();
     const fencedAt = clock.timestamp();
     const isFenced = await this.store.transaction(async (tx) => {
       const isNeeded = findLeaseMs(tx, node.id) !== undefined && findFence(tx, node.id) === undefined;
       if (isNeeded && (sharedInstances(tx, node.id).size > 0 || healable(tx, node).length > 0))
-        putFence(tx, { nodeId: node.id, token, fencedAt });
+        put(tx, { nodeId: node.id, token, fencedAt });
       return findFence(tx, node.id)?.token === token;
     });
     if (!isFenced) return;

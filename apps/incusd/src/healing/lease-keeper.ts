@@ -4,6 +4,7 @@ import { findFence, findLeaseMs } from '@incus/db/repositories/cluster/nodes-lea
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
+import { nsOf } from '@incus/drivers/instance/lease/lease-file.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { Loop } from '../loop.js';
@@ -64,10 +65,9 @@ export class LeaseKeeper {
       const promisedMs = this.store.readNow((view) => (findFence(view, id) === undefined ? findLeaseMs(view, id) : undefined));
       if (promisedMs === undefined) return;
       await this.lease.guard();
-      const { current } = this.lease;
       // The promise may include the timeout of a watchdog.
       const leaseMs = Math.min(promisedMs, leaseMsOf(healingThresholdMs(globalConfigNow(this.store)) ?? Infinity));
-      if (current?.state === 'held') this.lease.extend(askedAtNs + BigInt(leaseMs) * 1_000_000n, current.epoch);
+      this.lease.prolong(askedAtNs + nsOf(leaseMs));
     } catch (error) {
       if (!(error instanceof Fault) || error.kind !== 'unavailable')
         this.log.error({ err: error }, 'could not renew the lease of this member');

@@ -3,23 +3,20 @@ import { Fault } from '@incus/base/fault.js';
 import { findFence, findLeaseMs, putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { Watchdog, WATCHDOG_MS } from '@incus/drivers/instance/lease/watchdog.js';
+import { nsOf } from '@incus/drivers/instance/lease/lease-file.js';
 import { clock } from '../clock.js';
-import { until } from '../deadline.js';
+import { until, within } from '../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { pauseForRound } from '../member/rounds.js';
 import { Settings } from '../config/settings.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
-import { FenceRecovery } from './fence-recovery.js';
 import { takingQuorumAlong } from './leaving-quorum.js';
-import { healingThresholdMs, leaseMsOf } from './terms.js';
+import { ABSENCE_MS, healingThresholdMs, leaseMsOf, renewalMsOf } from './terms.js';
+import { OwnLease } from './own-lease.js';
 
-/** Renewals per lease, so that one or two failed renewals do not end it. */
-const ROUNDS_PER_LEASE = 6;
-const ROUND_MS_MAX = 5_000;
 /** Pause between looks at the configuration while healing is off. */
 const IDLE_MS = 2_000;
 const WITHOUT_CLUSTER_MS = 100;
@@ -28,29 +25,31 @@ const START_MS = 20_000;
 /** Longest time that the start of an instance waits for it: a member that has just come back needs a moment. */
 const RENEWED_MS = 10_000;
 const RENEWED_LOOK_MS = 20;
+/** The quorum may have ended by then. */
+const LAST_ROUND_MS = 3_000;
+const ANNOUNCEMENTS = ['nodes_shutdowns', 'nodes_restarts'];
 
 /**
- * Renews this member's lease. When the lease expires, the member stops its instances on shared pools or with copies, so that
+ * Renews this member's lease. When the lease expires, the fence stops its instances on shared pools or with copies, so that
  * other members can start them. See `nodes-leases.repository.ts`, and `docs/decisions/0013-healing.md` for why nothing runs twice.
  */
 @Injectable()
 export class LeaseRenewer {
-  private readonly lease: MemberLease;
   private readonly watchdog: Watchdog;
   private readonly stopped = new AbortController();
   private rounds: Promise<void> = Promise.resolve();
   /** The last round found nothing to renew. Only this member itself could promise a lease since then. */
   private isIdle = false;
+  private hasShutDown = false;
 
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(FenceRecovery) private readonly recovery: FenceRecovery,
+    @Inject(OwnLease) private readonly lease: OwnLease,
     @Settings { paths }: Settings,
     @Log private readonly log: Log,
   ) {
-    this.lease = new MemberLease(paths.run, paths.sidecar);
     this.watchdog = new Watchdog(paths.run);
   }
 
@@ -59,7 +58,7 @@ export class LeaseRenewer {
     this.runtime.leaseRenewed = (signal) => this.renewed(signal);
     this.runtime.leaseEpoch = this.lease.current?.epoch ?? this.runtime.leaseEpoch;
     const isPromised = this.store.readNow((view) => findLeaseMs(view, this.thisMember.id)) !== undefined;
-    if (isPromised && this.lease.current === undefined) this.lease.extend(0n, this.runtime.leaseEpoch);
+    if (isPromised && this.lease.current === undefined) this.lease.beginExpired();
     for (const deadline = performance.now() + START_MS; performance.now() < deadline; ) {
       const pauseMs = await this.round();
       if (this.lease.current?.state !== 'expired') break;
@@ -68,9 +67,20 @@ export class LeaseRenewer {
     this.rounds = this.goOn();
   }
 
-  async stop(): Promise<void> {
+  async stop({ host }: { readonly host: boolean }): Promise<void> {
     this.stopped.abort();
-    await this.rounds;
+    if (!host) return this.rounds;
+    this.lease.endDeputy();
+    await within(
+      LAST_ROUND_MS,
+      this.rounds.then(() => this.takeBackAbsence()),
+    );
+  }
+
+  /** The guests have stopped, so a failover need not wait for the long promise. */
+  private async takeBackAbsence(): Promise<void> {
+    this.hasShutDown = true;
+    if ((this.store.readNow((view) => findLeaseMs(view, this.thisMember.id)) ?? 0) >= ABSENCE_MS) await this.round();
   }
 
   private async renewed(signal: AbortSignal): Promise<void> {
@@ -83,8 +93,8 @@ export class LeaseRenewer {
     const { signal } = this.stopped;
     let woken = new AbortController();
     const wake = (): void => woken.abort();
-    // A member that shuts down waits for the others to decide on their leases.
-    const unwatch = this.store.watch(({ changes }) => void (changes.some(({ table }) => table === 'nodes_shutdowns') && wake()));
+    // A member that stops waits for the others to decide on their leases.
+    const unwatch = this.store.watch(({ changes }) => void (changes.some(({ table }) => ANNOUNCEMENTS.includes(table)) && wake()));
     signal.addEventListener('abort', wake, { once: true });
     while (!signal.aborted) {
       if (woken.signal.aborted) woken = new AbortController();
@@ -116,36 +126,40 @@ export class LeaseRenewer {
     await this.store.caughtUp(0);
     const { fence, promisedMs } = this.store.readNow((view) => ({ fence: findFence(view, id), promisedMs: findLeaseMs(view, id) }));
     if (fence !== undefined) {
-      await this.recovery.lift(fence);
+      await this.lease.lift(fence);
       return 0;
     }
     const wantedMs = this.wantedMs();
     this.isIdle = wantedMs === undefined;
     if (wantedMs === undefined) {
       if (promisedMs !== undefined) await this.promise(undefined);
-      if (this.lease.current !== undefined) this.lease.end();
+      await this.lease.end();
       return undefined;
     }
     // Others go by what was promised so far, until they know better.
     const leaseMs = Math.min(wantedMs, promisedMs ?? wantedMs);
-    const untilNs = askedAtNs + BigInt(leaseMs) * 1_000_000n;
-    if (this.lease.current === undefined) this.lease.extend(untilNs, this.runtime.leaseEpoch);
-    await this.lease.guard();
-    this.lease.extend(untilNs, this.runtime.leaseEpoch);
+    const usualMs = Math.min(leaseMs, this.usualMs() ?? leaseMs);
+    await this.lease.renew(askedAtNs + nsOf(leaseMs), usualMs, this.stopped.signal);
     // A fence that dies at the last moment of the lease leaves the instances to the watchdog, and the others wait for that.
     const toPromiseMs = wantedMs + (this.watchdog.isRequested ? WATCHDOG_MS : 0);
-    if (promisedMs !== toPromiseMs) await this.promise(toPromiseMs);
-    this.recovery.startFenced(this.stopped.signal);
-    return Math.min(leaseMs / ROUNDS_PER_LEASE, ROUND_MS_MAX);
+    if (promisedMs === toPromiseMs) return renewalMsOf(usualMs);
+    await this.promise(toPromiseMs);
+    return 0;
+  }
+
+  private usualMs(): number | undefined {
+    const { isClustered, isWitness } = this.thisMember;
+    const thresholdMs = isClustered && !isWitness ? healingThresholdMs(globalConfigNow(this.store)) : undefined;
+    return thresholdMs === undefined ? undefined : leaseMsOf(thresholdMs);
   }
 
   private wantedMs(): number | undefined {
-    const { isClustered, isWitness } = this.thisMember;
-    const thresholdMs = isClustered && !isWitness ? healingThresholdMs(globalConfigNow(this.store)) : undefined;
-    if (thresholdMs === undefined) return undefined;
-    // Nobody can take anything from a member without a lease, so its instances may run on while the cluster has no quorum.
+    const usualMs = this.usualMs();
+    if (usualMs === undefined || this.hasShutDown) return usualMs;
     const leaving = takingQuorumAlong(this.store);
-    return leaving.length > 0 && !leaving.includes(this.thisMember.id) ? undefined : leaseMsOf(thresholdMs);
+    if (leaving.length === 0) return usualMs;
+    // Nobody can take anything from a member without a lease, so its instances may run on while the cluster has no quorum.
+    return leaving.includes(this.thisMember.id) ? Math.max(usualMs, ABSENCE_MS) : undefined;
   }
 
   private promise(leaseMs: number | undefined): Promise<void> {

@@ -5,6 +5,7 @@ import { globalConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import { isStalled } from '@incus/db/store/proposals.js';
+import { nsOf } from '@incus/drivers/instance/lease/lease-file.js';
 import { Settings } from '../config/settings.js';
 import { Log } from '../log.js';
 import { Loop } from '../loop.js';
@@ -70,10 +71,9 @@ export class StalledLease {
     );
     if (promisedMs === null || this.lease.current?.state !== 'held') return;
     await this.lease.guard();
-    const { current } = this.lease;
     const thresholdMs = healingThresholdMs(globalConfigNow(this.store));
-    if (current?.state !== 'held' || thresholdMs === undefined || this.store.readNow((view) => findFence(view, id)) !== undefined) return;
+    if (thresholdMs === undefined || this.store.readNow((view) => findFence(view, id)) !== undefined) return;
     // The promise may include the timeout of a watchdog.
-    this.lease.extend(askedAtNs + BigInt(Math.min(promisedMs, leaseMsOf(thresholdMs))) * 1_000_000n, current.epoch);
+    this.lease.prolong(askedAtNs + nsOf(Math.min(promisedMs, leaseMsOf(thresholdMs))));
   }
 }

@@ -288,6 +288,8 @@ export const NEWER_FEATURES = {
   stacks: 24,
   // The extension that announces `network.manage_firewalls`.
   manageFirewalls: 25,
+  // The table `nodes_restarts`.
+  announcedRestarts: 25,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

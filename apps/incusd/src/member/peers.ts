@@ -40,6 +40,8 @@ const NOTICED_BY_THEN_MS = 2_500;
 const WAIT_S = 20;
 /** Whoever goes does not wait for longer until the others know. */
 const FAREWELL_MS = 1_000;
+/** A deputy asks every second. */
+const HOST_UP_MS = 3_500;
 
 /** The other members of the cluster, as this one talks to them. Alone there are none. */
 export class Peers {
@@ -49,6 +51,8 @@ export class Peers {
   );
   /** Those who said that they go, and when, by their ids in the log; milliseconds of `performance.now`. */
   private readonly leftAtMs = new Map<string, number>();
+  /** When this member last confirmed the lease of another, by node ID. */
+  private readonly confirmedAtMs = new Map<number, number>();
 
   constructor(
     private readonly store: Store,
@@ -82,6 +86,19 @@ export class Peers {
     if (node.id === this.thisMember.id) return true;
     if (this.hasLeft(member)) return false;
     return isPaused(this.presenceOf(node)) ? this.failureDetector.isExpected(member) : this.failureDetector.isHeard(member) === true;
+  }
+
+  /** As {@link isUp}, but also without its daemon: its deputy renews the lease, so its guests run. There is a deputy only with healing on. */
+  isHostUp(node: NodeRecord): boolean {
+    return this.isUp(node) || this.sinceLeaseConfirmedMs(node.id) < HOST_UP_MS;
+  }
+
+  noteLeaseConfirmed(nodeId: number): void {
+    this.confirmedAtMs.set(nodeId, performance.now());
+  }
+
+  sinceLeaseConfirmedMs(nodeId: number): number {
+    return performance.now() - (this.confirmedAtMs.get(nodeId) ?? -Infinity);
   }
 
   /** It answers now, and has not said that it is about to stop. */

@@ -38,6 +38,11 @@ export interface InstanceHandle {
  */
 export type StopTarget = 'stop' | 'poweroff' | 'reboot' | 'fenced';
 
+export interface FreezeOptions {
+  /** The freeze is for work of this daemon. If the daemon dies, the fence thaws a container. */
+  readonly endsWithDaemon?: boolean;
+}
+
 /** The events that a driver reports to the daemon. */
 export interface DriverEvents {
   /**
@@ -81,7 +86,7 @@ export interface InstanceDriver<Spec extends InstanceSpec = InstanceSpec> {
   release(spec: InstanceRef): Promise<void>;
   /** Removes logs and everything else that is kept between runs, when the instance is deleted. Safe to repeat. */
   forget(spec: InstanceRef): Promise<void>;
-  freeze(spec: Spec): Promise<void>;
+  freeze(spec: Spec, options?: FreezeOptions): Promise<void>;
   unfreeze(spec: Spec): Promise<void>;
   isFrozen(spec: InstanceRef): Promise<boolean>;
   /** Live figures; `status` and `disk` are filled in by the daemon. */

@@ -92,6 +92,8 @@ export class InstanceRuntime {
   private readonly moves = new Locks<number>();
   /** Instances that were stopped by fencing. */
   private readonly fenced = new Set<number>();
+  /** Instances that the fence keeps frozen until this member has its lease again. */
+  readonly frozenByFence = new Set<number>();
   /**
    * Changes whenever other members may have taken over instances of this member. A start that began under an older epoch is refused,
    * however late it reaches the driver.
@@ -405,17 +407,17 @@ export class InstanceRuntime {
   }
 
   status(instance: Pick<InstanceRecord, 'id'>): { readonly status: string; readonly code: StatusCode } {
-    const running = this.running.get(instance.id);
-    const code =
-      running === undefined
-        ? StatusCode.Stopped
-        : running.failing
-          ? StatusCode.Error
-          : running.frozen
-            ? StatusCode.Frozen
-            : running.ready
-              ? StatusCode.Ready
-              : StatusCode.Running;
+    const code = this.statusCode(instance.id);
     return { status: STATUS_NAMES[code], code };
+  }
+
+  private statusCode(id: number): StatusCode {
+    const running = this.running.get(id);
+    if (running === undefined) return StatusCode.Stopped;
+    // The QEMU of such a VM does not answer, which is no error.
+    if (this.frozenByFence.has(id)) return StatusCode.Frozen;
+    if (running.failing) return StatusCode.Error;
+    if (running.frozen) return StatusCode.Frozen;
+    return running.ready ? StatusCode.Ready : StatusCode.Running;
   }
 }

@@ -128,6 +128,6 @@ export class HealthMonitor {
   }
 
   private isDisturbed(id: number): boolean {
-    return this.runtime.isFrozen(id) || DISTURBING.includes(this.runtime.activity(id));
+    return this.runtime.isFrozen(id) || this.runtime.frozenByFence.has(id) || DISTURBING.includes(this.runtime.activity(id));
   }
 }

@@ -92,7 +92,9 @@ export class InstanceStopService {
 
   private async endGuest(instance: InstanceRecord, how: StopOptions): Promise<void> {
     how.signal?.throwIfAborted();
-    if (!how.force) return this.shutDown(instance, how);
+    // A host that goes down cannot wait for its cluster, and the guest must not run without it.
+    const cannotShutDown = this.runtime.isHostStopping && this.runtime.frozenByFence.has(instance.id);
+    if (!how.force && !cannotShutDown) return this.shutDown(instance, how);
     const ended = this.runtime.untilStopped(instance.id, STOP_TIMEOUT_MS);
     await this.runtime.driver(instance.type).kill(this.specs.known(instance));
     await ended;

@@ -3,11 +3,15 @@ import { deleteExemption, exemptInstances, insertExemption, isExempt } from '@in
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
+import { GuestMarks } from '@incus/drivers/instance/lease/guest-marks.js';
 import { Settings } from '../../config/settings.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../../instances/spec/spec-builder.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
+import { driverRef } from '../../instances/core/driver-ref.js';
+import { Log } from '../../log.js';
+import { isFreezable } from './freezable.js';
 
 /**
  * Puts running guests under this member's lease, and takes them out. A guest is under it for as long as others may take its instance: an
@@ -16,6 +20,7 @@ import { StoreOf } from '../../store.port.js';
 @Injectable()
 export class GuestLeases {
   private readonly lease: MemberLease;
+  private readonly runDir: string;
   /** By instance, how many updates are about to complete a copy. */
   private readonly commits = new Map<number, number>();
   /** Instances whose exemption is being committed. */
@@ -27,13 +32,21 @@ export class GuestLeases {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Settings { paths }: Settings,
+    @Log private readonly log: Log,
   ) {
     this.lease = new MemberLease(paths.run, paths.sidecar);
+    this.runDir = paths.run;
   }
 
   /** Call before any instance is started. */
   start(): void {
     for (const id of this.store.readNow((view) => exemptInstances(view, this.thisMember.id))) this.specs.leaseExempt.add(id);
+  }
+
+  /** Call when the running guests have been found. */
+  watchGuests(): void {
+    this.runtime.onChange((id) => this.markFreezable(id));
+    for (const id of this.runtime.runningIds()) this.markFreezable(id);
   }
 
   /** Whether the row and the guest agree with this. After an error they may differ, on the safe side. */
@@ -89,6 +102,21 @@ export class GuestLeases {
     const instance = this.store.readNow((view) => findInstanceById(view, id));
     if (instance?.nodeId !== this.thisMember.id) return;
     this.lease.cover(this.specs.volumeOf(instance).key, this.specs.isLeased(instance) ? this.runtime.leaseEpoch : undefined);
+    this.markFreezable(id);
+  }
+
+  private markFreezable(id: number): void {
+    if (!this.thisMember.isClustered || !this.runtime.isRunning(id)) return;
+    const instance = this.store.readNow((view) => findInstanceById(view, id));
+    if (instance === undefined) return;
+    const marks = new GuestMarks(this.runDir, driverRef(instance).key);
+    if (!marks.isLeased) return;
+    const mayFreeze = this.store.readNow((view) => isFreezable(view, instance));
+    try {
+      marks.setFreezable(mayFreeze ? id : undefined, { isFrozen: this.runtime.isFrozen(id) });
+    } catch (error) {
+      this.log.error({ err: error, instance: instance.name }, 'could not tell the fence whether it may freeze an instance');
+    }
   }
 
   /** A start that is under way has decided by the former state. */

@@ -115,7 +115,7 @@ export class GuestViews {
     const record = { kind: 'instance-freeze', volume } as const;
     await this.changes.begin(record);
     try {
-      await driver.freeze(spec);
+      await driver.freeze(spec, { endsWithDaemon: true });
       await work();
     } finally {
       await this.changes.end(record, async () => {

@@ -1,5 +1,6 @@
 import { conflict } from '@incus/base/fault.js';
 import type { Tx, View } from '../../store/store.js';
+import { hasTable } from '../core/has-table.js';
 import { isExempt } from './lease-exemptions.repository.js';
 import { refuseWitness } from './witnesses.js';
 import { markDisksOfMoved } from '../storage/volume-users.js';
@@ -13,6 +14,7 @@ import { markDisksOfMoved } from '../storage/volume-users.js';
  * 2. A *fence* says that others are about to take instances from a member. Whoever reads this database after that knows
  *    it, so a member that cannot have read it for longer than its lease runs none any more.
  * 3. Taking an instance needs the fence. The member itself lifts it when it is back: what is its own then stays its own.
+ * 4. A fence is *tentative* until something is taken. So long the leader may withdraw it, for a member whose daemon is away.
  */
 export interface LeaseRecord {
   readonly nodeId: number;
@@ -57,6 +59,30 @@ export const putFence = (tx: Tx, { nodeId, token, fencedAt }: FenceRecord): void
 export const liftFence = (tx: Tx, nodeId: number, token: string): void =>
   void tx.run('DELETE FROM nodes_fences WHERE node_id = ? AND token = ?', nodeId, token);
 
+/** The table does not exist before the cluster has reached schema 25. Every fence is final then. */
+const TENTATIVE = 'nodes_tentative_fences';
+
+export function putTentativeFence(tx: Tx, fence: FenceRecord): void {
+  putFence(tx, fence);
+  if (!hasTable(tx, TENTATIVE)) return;
+  tx.run('DELETE FROM nodes_tentative_fences WHERE node_id = ?', fence.nodeId);
+  tx.run('INSERT INTO nodes_tentative_fences (node_id, token) VALUES (?, ?)', fence.nodeId, fence.token);
+}
+
+export const isTentative = (view: View, nodeId: number): boolean =>
+  hasTable(view, TENTATIVE) &&
+  view.get('SELECT 1 FROM nodes_tentative_fences JOIN nodes_fences USING (node_id, token) WHERE node_id = ?', nodeId) !== undefined;
+
+/** From now on only the member itself lifts its fence. */
+export function finalizeFence(tx: Tx, nodeId: number): void {
+  if (hasTable(tx, TENTATIVE)) tx.run('DELETE FROM nodes_tentative_fences WHERE node_id = ?', nodeId);
+}
+
+/** Does nothing unless the fence is tentative. */
+export function withdrawFence(tx: Tx, nodeId: number): void {
+  if (isTentative(tx, nodeId)) tx.run('DELETE FROM nodes_fences WHERE node_id = ?', nodeId);
+}
+
 /**
  * An instance and its volume become another member's, without anything being copied.
  * @throws Fault `conflict` when its member has lifted the fence, or the instance is not on it any more.
@@ -64,6 +90,7 @@ export const liftFence = (tx: Tx, nodeId: number, token: string): void =>
 export function takeInstance(tx: Tx, fence: Pick<FenceRecord, 'nodeId' | 'token'>, instanceId: number, toNodeId: number): void {
   if (findFence(tx, fence.nodeId)?.token !== fence.token) throw conflict('The member is back');
   if (isExempt(tx, instanceId, fence.nodeId)) throw conflict(EXEMPT);
+  finalizeFence(tx, fence.nodeId);
   giveInstance(tx, fence.nodeId, instanceId, toNodeId);
 }
 

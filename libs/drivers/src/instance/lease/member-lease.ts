@@ -1,21 +1,19 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
-import { isRunning, startDetached } from '../../host/kernel/detached.js';
-import { bootId } from '../../host/kernel/boot.js';
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../../host/kernel/detached.js';
+import { existsSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { removeDeputyOrders } from './deputy-orders.js';
+import { contentOf, type Lease, readLease, writeLease } from './lease-file.js';
 
 const GUARD_WAIT_MS = 10_000;
 const GUARD_LOOK_MS = 10;
-
-interface Lease {
-  readonly state: 'held' | 'expired';
-  readonly epoch: string;
-}
+/** A fence outlives upgrades. That of release 0.3.0 has no such argument, and kills every guest. */
+const GENERATION = '2';
 
 /**
  * How long this member may run instances that other members can take over (`InstanceSpec.leaseEpoch`). The lease is a file that
- * `incus-sidecar fence` watches. When it expires, that program kills those instances, even if the daemon hangs or has died.
+ * `incus-sidecar fence` watches. When it expires, that program freezes or kills those instances, even if the daemon hangs or has died.
  */
 export class MemberLease {
   constructor(
@@ -28,9 +26,13 @@ export class MemberLease {
    * @param epoch Starts that began under a different epoch are refused from now on.
    */
   extend(untilNs: bigint, epoch: string): void {
-    const path = join(this.runDir, 'lease');
-    writeFileSync(`${path}.new`, `${untilNs} ${bootId()} ${epoch}\n`, { mode: 0o600 });
-    renameSync(`${path}.new`, path);
+    writeLease(this.runDir, untilNs, epoch);
+  }
+
+  /** Makes a lease longer only while it is held, so no instance can have been taken. */
+  prolong(untilNs: bigint): void {
+    const { current } = this;
+    if (current?.state === 'held' && untilNs > current.untilNs) this.extend(untilNs, current.epoch);
   }
 
   /** Puts an instance that may be running under the lease, as a start does. @param epoch Undefined: takes it out. */
@@ -42,6 +44,7 @@ export class MemberLease {
 
   /** Turns fencing off on this member. The fence process exits by itself. */
   end(): void {
+    removeDeputyOrders(this.runDir);
     rmSync(join(this.runDir, 'lease'), { force: true });
   }
 
@@ -52,16 +55,27 @@ export class MemberLease {
 
   /** Starts the fence process unless it runs. There must be a lease. @throws Fault if it does not start */
   async guard(): Promise<void> {
-    if (this.isGuarded()) return;
-    await startDetached([this.sidecarPath, 'fence', this.runDir], join(this.runDir, 'fence.log'), { isEssential: true });
-    for (const deadline = performance.now() + GUARD_WAIT_MS; !this.isGuarded(); await pause(GUARD_LOOK_MS))
-      if (performance.now() > deadline) throw new Fault('internal', 'The program that ends instances of a lost member does not run');
+    const found = this.findFence();
+    if (found !== undefined) {
+      if (inspectProcess(found.pid)?.argv.at(-1) === GENERATION) return;
+      // On SIGTERM, a fence that holds the watchdog would kill its guests.
+      signalProcess(found, 'SIGKILL');
+      await untilOrFail(() => !isRunning(found), 'The fence process of an older release does not end');
+    }
+    await startDetached([this.sidecarPath, 'fence', this.runDir, GENERATION], join(this.runDir, 'fence.log'), { isEssential: true });
+    await untilOrFail(() => this.findFence() !== undefined, 'The program that ends instances of a lost member does not run');
   }
 
-  private isGuarded(): boolean {
+  private findFence(): ProcessIdentity | undefined {
     const match = /^(\d+) (\d+)\n$/.exec(contentOf(join(this.runDir, 'fence')) ?? '');
-    return match !== null && isRunning({ pid: Number(match[1]), startTicks: match[2] ?? '' });
+    const fence = match === null ? undefined : { pid: Number(match[1]), startTicks: match[2] ?? '' };
+    return fence !== undefined && isRunning(fence) ? fence : undefined;
   }
+}
+
+async function untilOrFail(holds: () => boolean, failure: string): Promise<void> {
+  for (const deadline = performance.now() + GUARD_WAIT_MS; !holds(); await pause(GUARD_LOOK_MS))
+    if (performance.now() > deadline) throw new Fault('internal', failure);
 }
 
 /** @throws Fault `unavailable` unless the lease is valid and has this epoch */
@@ -81,21 +95,5 @@ function hasExpired(runDir: string): boolean {
     return readLease(runDir)?.state === 'expired';
   } catch {
     return true;
-  }
-}
-
-function readLease(runDir: string): Lease | undefined {
-  const text = contentOf(join(runDir, 'lease'));
-  if (text === undefined) return undefined;
-  const [untilNs = '', boot = '', epoch = ''] = text.trim().split(' ');
-  return { state: boot === bootId() && process.hrtime.bigint() < BigInt(untilNs) ? 'held' : 'expired', epoch };
-}
-
-export function contentOf(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
   }
 }

@@ -1,6 +1,6 @@
 import { basename, join } from 'node:path';
-import { renameSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
-import { contentOf } from './member-lease.js';
+import { rmSync } from '../../host/lanes/blocking.js';
+import { contentOf, replaceContent } from './lease-file.js';
 
 /** Longer than the daemon needs to replace a dead fence. Failovers from this member wait so much longer. */
 export const WATCHDOG_MS = 10_000;
@@ -26,10 +26,7 @@ export class Watchdog {
   request(device: string | undefined): string | undefined {
     const text = device === undefined || cannotBeStopped(device) ? undefined : `${WATCHDOG_MS / 1000} ${device}\n`;
     if (text === undefined) rmSync(this.path, { force: true });
-    else if (contentOf(this.path) !== text) {
-      writeFileSync(`${this.path}.new`, text, { mode: 0o600 });
-      renameSync(`${this.path}.new`, this.path);
-    }
+    else if (contentOf(this.path) !== text) replaceContent(this.path, text);
     return device !== undefined && text === undefined
       ? 'its driver has the option nowayout, so it would reset the host during a shutdown'
       : undefined;

@@ -6,6 +6,7 @@ import { startCommands } from '../nics/host-interface.js';
 import { requireLease } from '../lease/member-lease.js';
 import { chmod, rm, stat, writeFile } from '../../host/lanes/files.js';
 import { change, runStep, tolerating } from '../../host/lanes/steps.js';
+import { FENCE_MARKS } from '../lease/guest-marks.js';
 import { BPFFS_ERRORS, renderLxcConfig, type LxcFiles } from './lxc-config.js';
 import { type HostFacts, lackOfInterception } from './lxc-host.js';
 import { interceptionPolicy, interceptionRules } from './interception.js';
@@ -163,7 +164,7 @@ async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSp
   await prepareLogs(paths, files, spec);
   // Files of the previous run must not be mistaken for those of this run.
   const stale = [
-    ...['init', 'fenced', 'leased', 'intercept.socket', BPFFS_ERRORS].map((name) => `${files.dir}/${name}`),
+    ...['init', ...FENCE_MARKS, 'leased', 'intercept.socket', BPFFS_ERRORS].map((name) => `${files.dir}/${name}`),
     ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets],
   ];
   const changes = [change.mkdir(files.dir, { recursive: true, mode: 0o700 }), ...stale.map((path) => change.rm(path, { force: true }))];

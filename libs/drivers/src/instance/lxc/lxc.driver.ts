@@ -15,7 +15,14 @@ import { oomPriorityOf } from '../../host/programs/oom-score.js';
 import { run } from '../../host/programs/process.js';
 import { clearConsoleLog, readConsoleLog } from '../console-log.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
-import type { DriverEvents, DriverProbe, InstanceDriver, InstanceHandle, InstanceRef } from '../driver.js';
+import {
+  type DriverEvents,
+  type DriverProbe,
+  type FreezeOptions,
+  type InstanceDriver,
+  type InstanceHandle,
+  type InstanceRef,
+} from '../driver.js';
 import type { ApplicationRecords, Output, OutputRange } from '../capabilities/application-records.js';
 import type { Guest, GuestRecognizing } from '../capabilities/guest-connections.js';
 import type { InstanceFigures, MeasuredInstance, Measuring } from '../capabilities/measuring.js';
@@ -64,6 +71,7 @@ import { NicHostSide } from '../nics/nic-host-side.js';
 import { readRunRecord } from '../run-record.js';
 import { access, constants, isPresent, mkdir, mkdtemp, readdir, rm, writeFile } from '../../host/lanes/files.js';
 import { isLaneFault } from '../../host/lanes/lane.js';
+import { GuestMarks } from '../lease/guest-marks.js';
 import type { Helper } from './running-container.js';
 import { mappedRootOf, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';
@@ -256,18 +264,29 @@ export class LxcDriver
     await this.outputOf(ref).removeWithLogs();
   }
 
-  async freeze(spec: ContainerSpec): Promise<void> {
-    await setFrozen(this.host().cgroups, await this.running.require(spec), true);
+  async freeze(spec: ContainerSpec, options: FreezeOptions = {}): Promise<void> {
+    const container = await this.running.require(spec);
+    const marks = new GuestMarks(this.paths.runDir, spec.key);
+    marks.keepFrozen(options);
+    try {
+      await setFrozen(this.host().cgroups, container, true);
+    } catch (error) {
+      marks.allowThaw();
+      throw error;
+    }
   }
 
   async unfreeze(spec: ContainerSpec): Promise<void> {
-    await setFrozen(this.host().cgroups, await this.running.require(spec), false);
+    const container = await this.running.require(spec);
+    const marks = new GuestMarks(this.paths.runDir, spec.key);
+    marks.allowThaw();
+    if (!marks.isHeldByFence) await setFrozen(this.host().cgroups, container, false);
   }
 
   async isFrozen(ref: InstanceRef): Promise<boolean> {
     const container = await this.running.find(ref);
     if (container === undefined) return false;
-    return isFrozen(this.host().cgroups, container);
+    return (await isFrozen(this.host().cgroups, container)) && !new GuestMarks(this.paths.runDir, ref.key).isFrozenOnlyByFence;
   }
 
   state(spec: ContainerSpec, handle: InstanceHandle): ReturnType<ContainerMeter['state']> {

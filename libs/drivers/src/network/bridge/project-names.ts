@@ -23,12 +23,12 @@ export const hashOf = (text: string): string => createHash('sha256').update(text
 /** The name of an instance in dnsmasq's leases, which ignores case. */
 export const leaseNameOf = (instanceKey: string): string => (isOfProject(instanceKey) ? `p_${hashOf(instanceKey)}` : instanceKey);
 
-function partsOf(instanceKey: string): { readonly project: string; readonly name: string } {
+export function partsOfKey(instanceKey: string): { readonly project: string; readonly name: string } {
   const at = instanceKey.indexOf('_');
   return { project: at === -1 ? DEFAULT_PROJECT : instanceKey.slice(0, at), name: instanceKey.slice(at + 1) };
 }
 
-const projectsOf = (nics: readonly NamedNic[]): Set<string> => new Set(nics.map(({ instanceKey }) => partsOf(instanceKey).project));
+const projectsOf = (nics: readonly NamedNic[]): Set<string> => new Set(nics.map(({ instanceKey }) => partsOfKey(instanceKey).project));
 
 export function tenancyOf(nics: readonly NamedNic[]): Tenancy {
   if (!nics.some(({ instanceKey }) => isOfProject(instanceKey))) return 'default';
@@ -67,7 +67,7 @@ export function projectOptions(nics: readonly NamedNic[], { dns }: BridgeSetting
   const labels = labelsOf(nics);
   const lines = nics.flatMap(({ instanceKey, hwaddr }) => {
     if (!isOfProject(instanceKey)) return [];
-    const { project, name } = partsOf(instanceKey);
+    const { project, name } = partsOfKey(instanceKey);
     return nicOptions(hwaddr, name, projectSearch(labels.get(project) ?? '', dns.domain, dns.search));
   });
   return lines.join('');
@@ -85,7 +85,7 @@ export function projectNames(
   const ofInstances = leases.flatMap(({ hostname, address, hwaddr }) => {
     const key = byLeaseName.get(hostname.toLowerCase());
     if (key === undefined) return [];
-    const { project, name } = partsOf(key);
+    const { project, name } = partsOfKey(key);
     // A project that has the bridge to itself has the short names too.
     const short = isAlone ? [`${name}.${dns.domain}`, name] : isOfProject(key) ? [] : [`${name}.${dns.domain}`];
     const slaac = usesSlaac && isOfProject(key) && !address.includes(':') ? eui64Address(ipv6.subnet, hwaddr) : undefined;

@@ -28,6 +28,7 @@ import { giveToQemu, QEMU_USER } from '../host/qemu-user.js';
 import { HELD } from '../nbd/change-handover.js';
 import { NBD_FILES } from '../nbd/snapshot-server.js';
 import { mkdir, readFile, rename, rm, writeFile } from '../../../host/lanes/files.js';
+import { FENCE_MARKS } from '../../lease/guest-marks.js';
 
 export interface QemuPaths {
   /** INCUS_DIR/run: a directory per instance with its sockets and run files. */
@@ -130,7 +131,7 @@ export async function prepareDirectories(paths: QemuPaths, spec: VmSpec): Promis
   await mkdir(files.folder, { recursive: true, mode: 0o700 });
   await mkdir(files.logs, { recursive: true, mode: 0o700 });
   await Promise.all([
-    ...['init', 'fenced', 'moving', HELD, ...NBD_FILES].map((name) => rm(join(files.folder, name), { force: true })),
+    ...['init', ...FENCE_MARKS, 'moving', HELD, ...NBD_FILES].map((name) => rm(join(files.folder, name), { force: true })),
     ...[files.earlyLog, files.consoleLog, `${files.consoleLog}.1`].map((path) => rm(path, { force: true })),
     spec.leaseEpoch === undefined
       ? rm(join(files.folder, 'leased'), { force: true })

@@ -1,0 +1,71 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { takeFenceActions } from '@incus/drivers/instance/lease/fence-journal.js';
+import { GuestMarks } from '@incus/drivers/instance/lease/guest-marks.js';
+import { readLease } from '@incus/drivers/instance/lease/lease-file.js';
+import { Settings } from '../config/settings.js';
+import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { Log } from '../log.js';
+import { Loop } from '../loop.js';
+import { rounds } from '../member/rounds.js';
+import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { StoreOf } from '../store.port.js';
+import { FenceReports } from './fence-reports.js';
+
+const ROUND_MS = 250;
+
+/** Whether a frozen guest may go on: its instance has not left the member, not even for a time. */
+export function hasStayed(view: View, id: number, nodeId: number): boolean {
+  const state = findReplica(view, id, nodeId)?.state;
+  return findInstanceById(view, id)?.nodeId === nodeId && state !== 'diverged' && state !== 'promoting';
+}
+
+/** Follows what the fence does to the guests of this member. */
+@Injectable()
+export class FrozenGuests {
+  private readonly runDir: string;
+  private readonly loop = new Loop(
+    () => this.follow(),
+    (err) => this.log.error({ err }, 'could not find out which instances the fence has stopped'),
+  );
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(FenceReports) private readonly reports: FenceReports,
+    @Settings { paths }: Settings,
+    @Log private readonly log: Log,
+  ) {
+    this.runDir = paths.run;
+  }
+
+  start(): void {
+    this.loop.every(rounds(this.store, ROUND_MS));
+  }
+
+  stop(): Promise<void> {
+    return this.loop.stop();
+  }
+
+  /** Call before an expired lease is renewed or ended, when a current read has found no fence. */
+  async killTaken(): Promise<void> {
+    for (const marks of GuestMarks.all(this.runDir)) {
+      const id = marks.freezableId;
+      if (id !== undefined && !this.store.readNow((view) => hasStayed(view, id, this.thisMember.id))) await marks.condemn();
+    }
+  }
+
+  private follow(): void {
+    const { frozenByFence } = this.runtime;
+    const wasAny = frozenByFence.size > 0;
+    frozenByFence.clear();
+    if (readLease(this.runDir)?.state !== 'expired') return this.reports.publish(takeFenceActions(this.runDir));
+    for (const { isLeased, freezableId } of GuestMarks.all(this.runDir))
+      if (isLeased && freezableId !== undefined) frozenByFence.add(freezableId);
+    if (!wasAny && frozenByFence.size > 0)
+      this.log.warn({ count: frozenByFence.size }, 'replicated instances are frozen until this member reaches its cluster');
+  }
+}

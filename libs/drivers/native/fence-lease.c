@@ -1,0 +1,73 @@
+/* Reads the lease. lease-file.ts does the same for the daemon. */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fence.h"
+
+long long now_ns(clockid_t clock)
+{
+	struct timespec now;
+
+	clock_gettime(clock, &now);
+	return now.tv_sec * 1000000000LL + now.tv_nsec;
+}
+
+static long long extended(const char *run_dir, long long base)
+{
+	char path[PATH_MAX], text[128];
+	long long of_base, deadline;
+
+	snprintf(path, sizeof(path), "%s/lease.extended", run_dir);
+	if (read_file(path, text, sizeof(text)) < 0 || sscanf(text, "%lld %lld", &of_base, &deadline) != 2)
+		return base;
+	return of_base == base && deadline > base ? deadline : base;
+}
+
+struct lease lease_read(const char *run_dir)
+{
+	struct lease lease = { .state = LEASE_EXPIRED };
+	char path[PATH_MAX], text[256], boot[64], current[64];
+
+	snprintf(path, sizeof(path), "%s/lease", run_dir);
+	if (read_file(path, text, sizeof(text)) < 0) {
+		if (errno == ENOENT)
+			lease.state = LEASE_NONE;
+		return lease;
+	}
+	if (read_file("/proc/sys/kernel/random/boot_id", current, sizeof(current)) < 0)
+		return lease;
+	if (sscanf(text, "%lld %63s %63s", &lease.base, boot, lease.epoch) != 3 || strncmp(boot, current, strlen(boot)) != 0)
+		return lease;
+	lease.deadline = extended(run_dir, lease.base);
+	if (now_ns(CLOCK_MONOTONIC) < lease.deadline)
+		lease.state = LEASE_HELD;
+	return lease;
+}
+
+bool guest_file(const char *run_dir, const char *key, const char *name, char *text, size_t size)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s/%s", run_dir, key, name);
+	return read_file(path, text, size) >= 0;
+}
+
+bool guest_has(const char *run_dir, const char *key, const char *name)
+{
+	char text[2];
+
+	return guest_file(run_dir, key, name, text, sizeof(text));
+}
+
+bool may_start(const char *run_dir, const char *key)
+{
+	char wanted[EPOCH_SIZE] = "";
+	struct lease lease;
+
+	if (!guest_file(run_dir, key, "leased", wanted, sizeof(wanted)))
+		return true;
+	lease = lease_read(run_dir);
+	return lease.state == LEASE_NONE || (lease.state == LEASE_HELD && strcmp(wanted, lease.epoch) == 0);
+}

@@ -1,0 +1,39 @@
+import { join } from 'node:path';
+import { existsSync, renameSync, rmSync } from '../../host/lanes/blocking.js';
+import { contentOf } from './lease-file.js';
+
+/** What the fence did to one guest while the lease was expired. The times are Unix milliseconds. */
+export interface FenceAction {
+  readonly key: string;
+  /** Undefined if it was killed at once. */
+  readonly frozenAtMs: number | undefined;
+  readonly outcome: 'resumed' | 'killed';
+  readonly endedAtMs: number;
+}
+
+/** Hands out each action once, after the lease has returned. */
+export function takeFenceActions(runDir: string): FenceAction[] {
+  const path = join(runDir, 'fence.journal');
+  if (!existsSync(path) || !contentOf(path)?.endsWith(' over \n')) return [];
+  renameSync(path, `${path}.taken`);
+  const actions = parseFenceJournal(contentOf(`${path}.taken`) ?? '');
+  rmSync(`${path}.taken`);
+  return actions;
+}
+
+/** A frozen guest that is not resumed was killed, by the fence or by the daemon. A restarted fence repeats lines. */
+export function parseFenceJournal(text: string): FenceAction[] {
+  const actions: FenceAction[] = [];
+  const frozen = new Map<string, number>();
+  const end = (key: string, outcome: FenceAction['outcome'], endedAtMs: number): void => {
+    actions.push({ key, frozenAtMs: frozen.get(key), outcome, endedAtMs });
+    frozen.delete(key);
+  };
+  for (const [, time, action, key = ''] of text.matchAll(/^(\d+) (\w+) (.*)$/gm)) {
+    const atMs = Number(time);
+    if (action === 'frozen' && !frozen.has(key)) frozen.set(key, atMs);
+    if (action === 'killed' || (action === 'resumed' && frozen.has(key))) end(key, action, atMs);
+    if (action === 'over') for (const left of frozen.keys()) end(left, 'killed', atMs);
+  }
+  return actions;
+}
