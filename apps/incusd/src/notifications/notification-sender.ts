@@ -36,14 +36,15 @@ export class NotificationSender {
   /** Never throws. @param occasion Differs between notifications, and is the same for a retry. */
   async send(target: NotificationTargetRecord, items: NotificationItem[], occasion: string, stopping: AbortSignal): Promise<Outcome> {
     const { type, config, secrets } = target;
-    const notification = { sender: this.thisMember.isClustered ? this.thisMember.name : this.settings.hostName, items };
+    const { hostName } = this.settings;
+    const notification = { sender: this.thisMember.isClustered ? this.thisMember.name : hostName, items };
     const subjects = items.map(({ state, severity, check, member, entity_url }) => [state, severity, check, member, entity_url]);
     const identity = JSON.stringify([this.store.cluster, target.id, occasion, subjects]);
     const id = `notification_${createHash('sha256').update(identity).digest('hex').slice(0, 32)}`;
     const signal = AbortSignal.any([stopping, AbortSignal.timeout(PATIENCE_MS)]);
     try {
       const client = serviceClient(this.store, config['ca_cert']);
-      return { hasArrived: true, error: await CHANNELS[type]({ config, secrets, notification, id, client, signal }) };
+      return { hasArrived: true, error: await CHANNELS[type]({ config, secrets, notification, id, hostName, client, signal }) };
     } catch (error) {
       // A server may quote what it has refused.
       const reason = Object.values(secrets).reduce((text, secret) => text.replaceAll(secret, '[redacted]'), messageOf(error));

@@ -52,7 +52,7 @@ export class NotificationTargetsService {
         `Invalid target name ${quote(name)}: use 1 to 63 letters, digits, dots, hyphens and underscores, and begin with a letter or digit`,
       );
     const type = typeOf(post.type);
-    const settings = checkedSettings(type, post);
+    const settings = this.checked(type, post);
     await this.store.transaction(async (tx) => {
       insertNotificationTarget(tx, { name, type, description, ...settings });
       tx.emit(eventOf(caller, 'created', name));
@@ -69,7 +69,7 @@ export class NotificationTargetsService {
       updateNotificationTarget(tx, {
         ...before,
         description,
-        ...checkedSettings(before.type, { config, secrets: { ...kept, ...secrets } }),
+        ...this.checked(before.type, { config, secrets: { ...kept, ...secrets } }),
       });
       tx.emit(eventOf(caller, 'updated', name));
     });
@@ -93,6 +93,12 @@ export class NotificationTargetsService {
     if (error !== '') throw invalid(`Could not send a notification to ${quote(name)}: ${error}`);
     if (target.error === '') return;
     await this.store.transaction(async (tx) => recordDelivery(tx, target.id, { ...getNotificationTarget(tx, name), error: '' }));
+  }
+
+  private checked(...given: Parameters<typeof checkedSettings>): ReturnType<typeof checkedSettings> {
+    const settings = checkedSettings(...given);
+    if ('helo' in settings.config) this.peers.gate.require('mailGreeting', 'set the key "helo"');
+    return settings;
   }
 }
 

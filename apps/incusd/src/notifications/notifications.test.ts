@@ -70,6 +70,7 @@ test.each([
   ['email', { ...MAIL, server: 'h', username: 'u', tls: 'none' }, { password: 'p' }, 'not sent without TLS'],
   ['email', { ...MAIL, server: 'h', password: 'p' }, {}, '"password" is a secret'],
   ['email', { ...MAIL, server: 'h' }, { token: 't' }, 'Unknown secret "token"'],
+  ['email', { ...MAIL, server: 'h', helo: 'two words' }, {}, 'key "helo"'],
   ['ntfy', { url: 'http://127.0.0.1:1/' }, {}, 'URL of a topic'],
   ['webhook', { url: 'http://u:p@127.0.0.1:1/' }, {}, 'must not contain a user name or password'],
   ['webhook', { url: 'http://127.0.0.1:1/', delay: '0' }, {}, 'key "delay"'],

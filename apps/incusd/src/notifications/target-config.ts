@@ -8,6 +8,7 @@ import { publicWebAddress, webhookSecret } from '@incus/api/server/server-config
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type Check, inRange, listOf, oneLine, oneOf, optional, required } from '@incus/api/values/value-checks.js';
+import { isGreetingName } from './channels/greeting.js';
 
 type Rules = Readonly<Record<string, Check>>;
 interface Settings {
@@ -25,6 +26,8 @@ const isServer: Check = (value) => {
   const isPort = /^[1-9]\d{0,4}$/.test(port) && Number(port) < 65_536;
   return /^[\w.:-]+$/.test(host) && isPort ? undefined : 'Expected HOST or HOST:PORT';
 };
+
+const isHostName: Check = (value) => (isGreetingName(value) ? undefined : 'Expected a host name, such as one.example.org');
 
 const isUrl: Check = (value) => publicWebAddress(value) ?? oneLine(value) ?? (URL.canParse(value) ? undefined : 'Invalid URL');
 const hasTopic: Check = (value) =>
@@ -53,6 +56,7 @@ const RULES: Readonly<Record<NotificationType, { readonly config: Rules; readonl
       ...COMMON,
       server: required(isServer),
       tls: optional(oneOf('starttls', 'implicit', 'none')),
+      helo: optional(isHostName),
       from: required(isMailbox),
       to: required(listOf(isMailbox)),
     },

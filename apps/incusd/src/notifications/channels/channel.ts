@@ -8,6 +8,7 @@ export interface Sending {
   readonly notification: Notification;
   /** Stable across retries, also by a different member. */
   readonly id: string;
+  readonly hostName: string;
   readonly client: ServiceClient;
   readonly signal: AbortSignal;
 }

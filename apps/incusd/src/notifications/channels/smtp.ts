@@ -7,6 +7,8 @@ export interface SmtpServer {
   readonly host: string;
   readonly port: number;
   readonly tls: string;
+  /** Of this host, for the greeting. */
+  readonly name: string;
   /** PEM of the CAs that replace those of the system. */
   readonly authority: string | undefined;
   readonly login: { readonly user: string; readonly pass: string } | undefined;
@@ -20,9 +22,9 @@ export interface Mail {
 }
 
 /** @returns The recipients that the server has refused, while it has accepted others. */
-export async function sendMail({ host, port, tls, authority, login }: SmtpServer, mail: Mail): Promise<string[]> {
+export async function sendMail({ host, port, tls, name, authority, login }: SmtpServer, mail: Mail): Promise<string[]> {
   const transport = createTransport({
-    ...{ host, port, secure: tls === 'implicit', requireTLS: tls === 'starttls', ignoreTLS: tls === 'none' },
+    ...{ host, port, name, secure: tls === 'implicit', requireTLS: tls === 'starttls', ignoreTLS: tls === 'none' },
     ...{ dnsTimeout: PATIENCE_MS, connectionTimeout: PATIENCE_MS, greetingTimeout: PATIENCE_MS, socketTimeout: 3 * PATIENCE_MS },
     ...{ disableFileAccess: true, disableUrlAccess: true },
     ...(authority === undefined ? {} : { tls: { ca: authority } }),
