@@ -7,6 +7,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
+      - alert: IncusHealthFinding
+        # The severity is that of the finding. The range bridges the gap when a different member takes over the series.
+        # A rolling upgrade is no fault: IncusMixedVersions and IncusUpgradeNotFinalized give it more time.
+        expr: max by (job, check, severity, location, entity) (max_over_time(incus_health_findings{check!="version"}[2m])) > 0
+        for: 5m
+        annotations:
+          summary: "the check {{ $labels.check }} has a finding{{ with $labels.entity }} about {{ . }}{{ end }}{{ with $labels.location }} on {{ . }}{{ end }}: incus cluster health"
       - alert: IncusNoLeader
         expr: incus_raft_has_leader == 0
         for: 30s

@@ -263,6 +263,8 @@ export const NEWER_FEATURES = {
   notifications: 24,
   // Release 0.3.0 refuses every change of a target that has the key `helo`.
   mailGreeting: 25,
+  // Release 0.3.0 does not serve `incus_health_findings`.
+  findingMetrics: 25,
   // The column `storage_bucket_id` of `backup_jobs`, and the keys `backups.*` of buckets.
   bucketBackups: 24,
   // Release 0.2.0 prunes protected backups, misreads the jobs of drills, and ignores `in_place`.

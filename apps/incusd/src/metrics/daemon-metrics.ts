@@ -75,7 +75,7 @@ export class DaemonMetrics {
   async text(): Promise<string> {
     // The log's thread may be waiting for the system disk.
     const measuring = within(LATE_MS, this.store.log.measurements());
-    const [own, disks, log] = await Promise.all([this.registry.metrics(), this.health.diskText(), measuring]);
+    const [own, disks, log] = await Promise.all([this.registry.metrics(), this.health.text(), measuring]);
     return `${this.contractText()}${own}\n${disks}${log === undefined ? '' : logText(log)}`;
   }
 

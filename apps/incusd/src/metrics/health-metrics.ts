@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { countNewWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Gauge, type Registry } from 'prom-client';
@@ -9,6 +9,7 @@ import { ServerCertificate, MemberIdentity } from '../member/certificate.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { databaseDiskSeries, silenceSeries } from './disk-series.js';
+import { FindingMetrics } from './finding-metrics.js';
 
 /** Figures for alerts about what an operator has to mend: a full disk, a wrong clock, a certificate that ends, open warnings. */
 @Injectable()
@@ -19,10 +20,11 @@ export class HealthMetrics {
     @Settings private readonly settings: Settings,
     @ServerCertificate private readonly shown: ServerCertificate,
     @MemberIdentity private readonly identity: ServerCertificate,
+    @Inject(FindingMetrics) private readonly findings: FindingMetrics,
   ) {}
 
-  async diskText(): Promise<string> {
-    return (await databaseDiskSeries(this.settings.paths.databases)) + silenceSeries();
+  async text(): Promise<string> {
+    return (await databaseDiskSeries(this.settings.paths.databases)) + silenceSeries() + this.findings.text();
   }
 
   addTo(registry: Registry): void {

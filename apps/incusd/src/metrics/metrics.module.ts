@@ -14,6 +14,7 @@ import { InstanceMeasurements } from './instance-measurements.js';
 import { MetricsController } from './metrics.controller.js';
 import { MetricsService } from './metrics.service.js';
 import { ServerMetrics } from './server-metrics.js';
+import { FindingMetrics } from './finding-metrics.js';
 
 /** `/1.0/metrics`. */
 @Module({
@@ -23,6 +24,7 @@ import { ServerMetrics } from './server-metrics.js';
     BackupMetrics,
     ClusterMetrics,
     DaemonMetrics,
+    FindingMetrics,
     HealthMetrics,
     InstanceMeasurements,
     MetricsService,

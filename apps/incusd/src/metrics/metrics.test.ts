@@ -120,7 +120,7 @@ describe('who may see them', () => {
     expect(body).toContain('name="c2"');
     expect(body).not.toContain('name="c1"');
     expect(body).not.toContain('incus_raft_term');
-    expect(body).not.toMatch(/project="default"|incus_storage_pool|incus_cluster|incus_instances_down/);
+    expect(body).not.toMatch(/project="default"|incus_storage_pool|incus_cluster|incus_instances_down|incus_health_/);
     expect(valuesOf(body, 'incus_project_resources_total')).toMatchObject({ 'project="theirs",resource="containers"': '1' });
   });
 
