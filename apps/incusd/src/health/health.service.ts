@@ -11,12 +11,19 @@ import { ProtectionService } from '../protection/protection.service.js';
 import { describeAll } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
 import { backupFacts } from './facts/backup-facts.js';
+import type { ClusterFacts } from './facts/cluster-facts.js';
+import { endOf, type FindingEnd, type Subject } from './finding-ends.js';
 import { Credentials } from './facts/credentials.js';
 import { faultTolerance } from '../member/fault-tolerance.js';
 import { MemberSurvey } from './facts/member-survey.js';
 import { judge } from './judge.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { listNotificationTargets } from '@incus/db/repositories/server/notification-targets.repository.js';
+
+/** A report that also says what has become of an earlier finding. */
+export interface Look extends Pick<HealthReport, 'findings' | 'members'> {
+  readonly endOf: (subject: Subject) => FindingEnd;
+}
 
 /** `GET /1.0/x-health`. It reads this member's replica as it is, so it answers without a quorum. */
 @Injectable()
@@ -31,10 +38,20 @@ export class HealthService {
   ) {}
 
   async report(): Promise<HealthReport> {
+    return judge(await this.facts());
+  }
+
+  async look(): Promise<Look> {
+    const facts = await this.facts();
+    const { findings, members } = judge(facts);
+    return { findings, members, endOf: (subject) => this.store.readNow((view) => endOf(view, facts, findings, subject)) };
+  }
+
+  private async facts(): Promise<ClusterFacts> {
     const { store, thisMember } = this;
     const { commit } = store.log.status();
     const [members, protection] = await Promise.all([this.survey.read(), this.protection.recent()]);
-    return judge({
+    return {
       nowMs: clock.nowMs(),
       self: thisMember.isClustered ? thisMember.name : '',
       directory: this.settings.paths.dir,
@@ -51,6 +68,6 @@ export class HealthService {
       warnings: store.readNow((view) => listWarnings(view, undefined)).filter(({ status }) => status === 'new'),
       repositoryBackups: store.readNow((view) => backupFacts(view, clock.nowMs(), thisMember.isClustered)),
       backups: store.readNow(storedBackups),
-    });
+    };
   }
 }

@@ -5,6 +5,8 @@ import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { NetworkMaker } from '../networks/reconcile/network-maker.js';
 import { PoolMounts } from '../storage/pools/pool-mounts.js';
+import { FindingMetrics } from '../metrics/finding-metrics.js';
+import { HealthService } from './health.service.js';
 
 const DAY_MS = 86_400_000;
 
@@ -52,6 +54,37 @@ test('an instance that was never stopped and does not run is reported until it i
   expect(await found('instance')).toEqual([]);
   await done('PUT', '/1.0/instances/web/state?project=shop', { action: 'stop', force: true });
   expect(await found('instance')).toEqual([]);
+});
+
+test('a crash is a finding, and only an instance that runs again resolves it', async () => {
+  const url = '/1.0/instances/app';
+  const end = async () => (await slice.get(HealthService).look()).endOf({ check: 'instance', member: '', entity_url: url });
+  await done('POST', '/1.0/instances', { name: 'app', source: { type: 'none' } });
+  await slice.store.transaction(async (tx) =>
+    patchInstanceConfig(tx, findInstance(tx, 'default', 'app')?.id ?? 0, { 'volatile.last_state.exit_status': '3' }),
+  );
+  expect(await found('instance')).toEqual([expect.stringContaining('"app" has crashed: its command ended with status 3')]);
+  expect(await end()).toEqual({ state: 'open' });
+  const series = `incus_health_findings{check="instance",entity="${url}",location="",severity="critical"} 1`;
+  await until(() => slice.get(FindingMetrics).text().includes(series), 20_000, 'the metric');
+  await done('PUT', `${url}/state`, { action: 'start' });
+  expect(await end()).toEqual({ state: 'resolved' });
+  await done('PUT', `${url}/state`, { action: 'stop', force: true });
+  expect(await end()).toEqual({ state: 'closed', reason: 'The instance is stopped' });
+  await done('POST', url, { name: 'renamed' });
+  expect(await end()).toEqual({ state: 'closed', reason: 'The object was deleted or renamed' });
+});
+
+test('a finding about an object that is gone is closed', async () => {
+  const { endOf } = await slice.get(HealthService).look();
+  const stateOf = (path: string): string => endOf({ check: 'any', member: '', entity_url: `/1.0/${path}` }).state;
+  const collections = [
+    ...['networks', 'networks/n/forwards', 'networks/n/load-balancers', 'network-address-sets'],
+    ...['storage-pools', 'storage-pools/pool/volumes/custom', 'storage-pools/pool/buckets'],
+    ...['certificates', 'x-auth/tokens', 'x-backup-repositories', 'x-notification-targets'],
+  ];
+  expect(collections.filter((path) => stateOf(`${path}/gone`) !== 'closed')).toEqual([]);
+  expect(stateOf('storage-pools/pool')).toBe('resolved');
 });
 
 test('missed snapshots of running instances and of volumes are reported', async () => {

@@ -176,6 +176,11 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['an unapplied ACL', failure('instance'), ['warning apply b']],
   ['an unapplied pool', failure('storage_pool'), ['warning apply b']],
   ['a stopped instance', onB({ instances: [{ project: 'shop', name: 'x', state: 'stopped' }] }), ['critical instance b']],
+  [
+    'a crashed instance that the fence has killed before',
+    onB({ instances: [{ project: 'default', name: 'x', state: 'stopped', exitStatus: 3 }] }, warning('guestKilled', ['instances', 'x'])),
+    ['critical instance b', 'warning warning b'],
+  ],
   ['an unhealthy instance', onB({ unhealthy: [{ project: 'shop', name: 'x', reason: 'exit status 1' }] }), ['warning healthcheck b']],
   ['an instance that hangs', onB({ instances: [{ project: 'shop', name: 'x', state: 'failing' }] }), ['critical instance b']],
   ['an overdue instance snapshot', overdue(), ['warning snapshot b']],

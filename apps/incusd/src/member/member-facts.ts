@@ -48,6 +48,8 @@ export interface InstanceTrouble {
   readonly name: string;
   /** `stopped`: it ran, and nobody stopped it. `failing`: its status is Error. */
   readonly state: 'stopped' | 'failing';
+  /** Set if it is stopped because its command has failed. */
+  readonly exitStatus?: number;
 }
 
 /** An instance or a custom volume that lacks a scheduled snapshot. */
@@ -70,6 +72,8 @@ export interface WorkloadFacts {
   readonly instances: readonly InstanceTrouble[];
   /** Instances whose health check fails. */
   readonly unhealthy: readonly { readonly project: string; readonly name: string; readonly reason: string }[];
+  /** IDs of the instances that should run, and have not started or have no result of their health check yet. Absent before 0.4.0. */
+  readonly unproven?: readonly number[];
   readonly snapshots: { readonly scheduled: number; readonly overdue: readonly OverdueSnapshot[] };
 }
 

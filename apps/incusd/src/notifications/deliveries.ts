@@ -7,9 +7,10 @@ import {
   recordDelivery,
 } from '@incus/db/repositories/server/notification-targets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import type { Look } from '../health/health.service.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
-import { FindingHistory, type Look } from './finding-history.js';
+import { FindingHistory } from './finding-history.js';
 import type { NotableEvents } from './notable-events.js';
 import { NotificationSender } from './notification-sender.js';
 import { wishesOf } from './target-config.js';

@@ -1,11 +1,10 @@
-import type { HealthFinding, HealthReport, HealthSeverity } from '@incus/api/cluster/health.js';
+import type { HealthFinding, HealthSeverity } from '@incus/api/cluster/health.js';
 import type { NotificationItem } from '@incus/api/cluster/notification-target.js';
 import type { ReportedFinding } from '@incus/db/repositories/server/notification-targets.repository.js';
+import { closed, type FindingEnd, RESOLVED, type Subject } from '../health/finding-ends.js';
+import type { Look } from '../health/health.service.js';
 import { FINDINGS_PER_CHECK } from '../health/judge.js';
 import type { Wishes } from './target-config.js';
-
-type Subject = Pick<HealthFinding, 'check' | 'member' | 'entity_url'>;
-export type Look = Pick<HealthReport, 'findings' | 'members'>;
 
 /** Messages change with every look, because they have ages and sizes. So the findings of a check about an object count as one. */
 const keyOf = ({ check, member, entity_url }: Subject, level: HealthSeverity): string => JSON.stringify([check, member, entity_url, level]);
@@ -26,7 +25,7 @@ export interface News {
 export class FindingHistory {
   private present = new Map<string, { readonly sinceMs: number; readonly findings: HealthFinding[] }>();
   private readonly goneSinceMs = new Map<string, number>();
-  private last: Look = { findings: [], members: [] };
+  private last: Look = { findings: [], members: [], endOf: () => RESOLVED };
   private firstMs: number | undefined;
   private nowMs = 0;
 
@@ -58,7 +57,10 @@ export class FindingHistory {
       const before = told.get(key);
       const severity = this.levelOf(subject, before, wishes);
       if (severity === undefined) {
-        if (before !== undefined) news.items.push(resolved(before));
+        if (before === undefined) continue;
+        const end = this.endOf(before);
+        if (end.state === 'open') news.reported.push(before);
+        else news.items.push(ended(before, end));
         continue;
       }
       const findings = this.present.get(keyOf(subject, wishes.severity))?.findings ?? [];
@@ -68,7 +70,7 @@ export class FindingHistory {
       const message = isWorse ? (findings[0]?.message ?? '') : before.message;
       news.reported.push({ check, member, entity_url, severity, message, count: Math.max(findings.length, before?.count ?? 0) });
     }
-    const rank = ({ state, severity }: NotificationItem): number => (state === 'resolved' ? 2 : Number(severity === 'warning'));
+    const rank = ({ state, severity }: NotificationItem): number => (state !== 'firing' ? 2 : Number(severity === 'warning'));
     news.items.sort((a, b) => rank(a) - rank(b));
     return news;
   }
@@ -86,6 +88,11 @@ export class FindingHistory {
     });
   }
 
+  private endOf(subject: Subject): FindingEnd {
+    const [milder] = this.present.get(keyOf(subject, 'warning'))?.findings ?? [];
+    return milder === undefined ? this.last.endOf(subject) : closed('It is now a warning');
+  }
+
   /** The last report cannot tell whether such a finding is gone. */
   private isHidden({ check, member }: Subject): boolean {
     const { members, findings } = this.last;
@@ -94,7 +101,7 @@ export class FindingHistory {
   }
 }
 
-const resolved = ({ check, severity, member, entity_url, message }: ReportedFinding): NotificationItem => ({
-  ...{ check, severity, member, entity_url, message },
-  ...{ state: 'resolved', advice: '', commands: [] },
+const ended = ({ check, severity, member, entity_url, message }: ReportedFinding, end: FindingEnd): NotificationItem => ({
+  ...{ check, severity, member, entity_url, advice: '', commands: [] },
+  ...(end.state === 'closed' ? { state: 'closed', message: `${end.reason}. The finding was: ${message}` } : { state: 'resolved', message }),
 });

@@ -2,11 +2,13 @@ import { createHmac } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { Notification, NotificationTarget } from '@incus/api/cluster/notification-target.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { type Inbox, type Post, startMailServer, startWebReceiver } from '../../../../test/fixtures/notification-receivers.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { clock } from '../clock.js';
 import { lifecycleEvent } from '../events/event-hub.js';
+import { WarningsService } from '../warnings/warnings.service.js';
 import { textOf } from './channels/notification-text.js';
 
 const TARGETS = '/1.0/x-notification-targets';
@@ -110,4 +112,30 @@ test('a finding and a failover arrive once, although the receiver fails and the 
   expect(body).toContain('It lacks at most 30 seconds of data');
   const signed = `${String(headers['webhook-id'])}.${String(headers['webhook-timestamp'])}.${body}`;
   expect(headers['webhook-signature']).toBe(`v1,${createHmac('sha256', key).update(signed).digest('base64')}`);
+}, 60_000);
+
+test('each freeze is sent at once, and its warning stays through a restart and a move until it is acknowledged', async () => {
+  const server = (inbox = await startWebReceiver());
+  await create('webhook', { url: server.address, severity: 'critical', delay: '3600' });
+  await slice.addPool();
+  await slice.ok('POST', '/1.0/projects', { name: 'shop', config: { 'features.profiles': 'false' } });
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: 'web', source: { type: 'none' } }))).toBe('');
+  const id = slice.store.readNow((view) => getInstance(view, 'default', 'web').id);
+  const freeze = async (count: number): Promise<void> => {
+    slice.get(WarningsService).report({ kind: 'guestFrozen', message: 'm', entity: { type: 'instance', id }, projectId: 1 });
+    await until(() => server.messages.length === count, 20_000, 'the notification');
+  };
+  const found = async (): Promise<string[]> =>
+    (await slice.ok<HealthReport>('GET', '/1.0/x-health')).findings.flatMap((one) => (one.check === 'warning' ? one.entity_url : []));
+  await freeze(1);
+  const [url = ''] = await slice.ok<string[]>('GET', '/1.0/warnings?project=default');
+  await slice.ok('PUT', url, { status: 'acknowledged' });
+  expect(await found()).toEqual([]);
+  await freeze(2);
+  expect(server.messages.flatMap(itemsOf)).toEqual(['event warning', 'event warning']);
+  await slice.stop();
+  slice = await DaemonSlice.start(slice.dir);
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/web', { name: 'moved', project: 'shop', migration: true }))).toBe('');
+  expect(await found()).toEqual(['/1.0/instances/moved?project=shop']);
+  expect(await slice.ok('GET', '/1.0/warnings?project=shop')).toEqual([url]);
 }, 60_000);

@@ -83,8 +83,8 @@ export class Notifier {
       const { role, leader, external } = this.store.log.status();
       const hasQuorum = leader !== undefined && external?.problem === undefined;
       const speaksForAll = !hasQuorum && (this.alarm.isRaised || this.isFirstOfTheRest());
-      await this.alarm.review(this.targets(), speaksForAll ? await this.health.report() : undefined, signal);
-      if (hasQuorum && role === 'leader') await this.deliveries.review(await this.health.report(), this.events, signal);
+      await this.alarm.review(this.targets(), speaksForAll ? await this.health.look() : undefined, signal);
+      if (hasQuorum && role === 'leader') await this.deliveries.review(await this.health.look(), this.events, signal);
       else this.deliveries.forget();
     } finally {
       if (this.paceMs > 0) this.looks.after(this.paceMs);

@@ -6,9 +6,11 @@ import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { readFile, rm } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../config/settings.js';
+import type { Look } from '../health/health.service.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
-import { FindingHistory, type Look } from './finding-history.js';
+import { RESOLVED } from '../health/finding-ends.js';
+import { FindingHistory } from './finding-history.js';
 import { NotificationSender } from './notification-sender.js';
 import { wishesOf } from './target-config.js';
 
@@ -45,7 +47,7 @@ export class QuorumAlarm {
   async review(targets: readonly NotificationTargetRecord[], look: Look | undefined, signal: AbortSignal): Promise<void> {
     if (look === undefined && this.alarm === undefined) return void (this.history = new FindingHistory());
     const findings = look?.findings.filter(({ check, severity }) => check === 'quorum' && severity === 'critical') ?? [];
-    this.history.observe({ findings, members: [] }, performance.now());
+    this.history.observe({ findings, members: [], endOf: () => RESOLVED }, performance.now());
     const { revision, reported: before } = this.alarm ?? { revision: this.store.revision, reported: {} };
     const entries = targets.map(async (target) => {
       const known = Object.hasOwn(before, target.name) ? (before[target.name] ?? []) : [];

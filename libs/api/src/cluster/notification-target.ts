@@ -31,7 +31,8 @@ export interface NotificationTarget {
 
 /** One line of a notification. For an event, `check` is its action. */
 export interface NotificationItem extends HealthFinding {
-  state: 'firing' | 'resolved' | 'event' | 'test';
+  /** `resolved`: the object works again. `closed`: the finding has ended for the reason in the message, such as a deletion. */
+  state: 'firing' | 'resolved' | 'closed' | 'event' | 'test';
 }
 
 /** `data` in the body of a webhook. */

@@ -1,7 +1,9 @@
 import { quote } from '@incus/api/values/go-text.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { link } from '../../access/caller.js';
+import type { InstanceTrouble } from '../../member/member-facts.js';
 import type { AppliedObject } from '../../member/apply-failures.js';
-import { type Check, duration, incus, named, ofEachMember, onHost } from './check.js';
+import { type Check, duration, type Finding, incus, named, ofEachMember, onHost } from './check.js';
 
 const APPLIED: Readonly<Record<AppliedObject['type'], { readonly noun: string; readonly path: string; readonly edit: string }>> = {
   network: { noun: 'Network', path: 'networks', edit: 'network edit' },
@@ -24,18 +26,30 @@ export const unapplied: Check = ofEachMember(({ failures }, { name: member }) =>
   }),
 );
 
+function troubleOf({ project, name, state, exitStatus }: InstanceTrouble): Omit<Finding, 'severity'> {
+  const instance = `Instance ${named(name, project)}`;
+  const command = (verb: string, ...more: string[]): string => incus(verb, [name, ...more], { project });
+  if (exitStatus !== undefined)
+    return {
+      message: `${instance} has crashed: its command ended with status ${exitStatus}`,
+      advice: 'Read its output, and start it. If it is to stay stopped, run the last command instead',
+      commands: [command('console --show-log'), command('start'), command('config unset', EXIT_STATUS_KEY)],
+    };
+  if (state === 'stopped')
+    return {
+      message: `${instance} should run, but is stopped`,
+      advice: 'Start it. If that fails, the error names the cause',
+      commands: [command('start')],
+    };
+  return {
+    message: `${instance} hangs, or is paused by an error`,
+    advice: 'Read its log, and restart it if it does not resume',
+    commands: [command('info --show-log'), command('restart --force')],
+  };
+}
+
 export const instances: Check = ofEachMember((own) =>
-  own.instances.map(({ project, name, state }) => ({
-    severity: 'critical',
-    entity_url: link(project, 'instances', name),
-    message: `Instance ${named(name, project)} ${state === 'stopped' ? 'should run, but is stopped' : 'hangs, or is paused by an error'}`,
-    advice:
-      state === 'stopped' ? 'Start it. If that fails, the error names the cause' : 'Read its log, and restart it if it does not resume',
-    commands:
-      state === 'stopped'
-        ? [incus('start', [name], { project })]
-        : [incus('info --show-log', [name], { project }), incus('restart --force', [name], { project })],
-  })),
+  own.instances.map((one) => ({ severity: 'critical', entity_url: link(one.project, 'instances', one.name), ...troubleOf(one) })),
 );
 
 export const healthChecks: Check = ofEachMember((own) =>

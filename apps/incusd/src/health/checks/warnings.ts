@@ -21,11 +21,14 @@ const findingOf = ({ self }: ClusterFacts, warning: WarningRecord): Finding =>
 const isDiskChecked = ({ members, self }: ClusterFacts, member: string): boolean =>
   members.some(({ name, isFull, answer }) => (self === '' || name === member) && (isFull || answer.kind === 'facts'));
 
-/** Warnings of high severity and failed autostarts. They are all that is known about the objects on members of older releases. */
+/** Warnings of high severity and failed autostarts. Backups have their own check. */
+export const isFinding = ({ kind }: WarningRecord): boolean =>
+  (WARNING_TYPES[kind].severity === 'high' || kind === 'autostartFailure') && kind !== 'backupFailed';
+
+/** Warnings are all that is known about the objects on members of older releases. */
 export const warnings: Check = (facts) =>
   facts.warnings
-    .filter(({ kind }) => WARNING_TYPES[kind].severity === 'high' || kind === 'autostartFailure')
-    .filter(({ kind }) => kind !== 'backupFailed' && !isLastingWarning(kind))
+    .filter((warning) => isFinding(warning) && !isLastingWarning(warning.kind))
     .filter(({ kind, location }) => kind !== 'diskFull' || !isDiskChecked(facts, location))
     .map((warning) => findingOf(facts, warning));
 

@@ -2,7 +2,8 @@ import { Inject, Injectable } from '@nestjs/common';
 import { listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
-import { startedIds } from '@incus/db/repositories/instances/member-instances.js';
+import { crashedIds, startedIds } from '@incus/db/repositories/instances/member-instances.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { HealthMonitor } from '../../instances/health-checks/health-monitor.js';
 import { wantsAutostart } from '../../instances/startup/instance-autostart.js';
@@ -15,6 +16,7 @@ import { StoreOf } from '../../store.port.js';
 @Injectable()
 export class InstanceTroubles {
   private readonly started = remembered((view) => startedIds(view, this.thisMember.id));
+  private readonly crashed = remembered((view) => crashedIds(view, this.thisMember.id));
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -29,14 +31,21 @@ export class InstanceTroubles {
     return found.map(({ project, name, health }) => ({ project, name, reason: health.last_check?.message ?? '' }));
   }
 
+  unproven(): number[] {
+    return this.started(this.store).filter((id) => !this.runtime.isRunning(id) || this.health.of(id)?.status === 'starting');
+  }
+
   read(): InstanceTrouble[] {
     const { lifecycle, runtime } = this;
     const isSettled = lifecycle.phase === 'ready' && !lifecycle.instancesAreStarting && !this.thisMember.isEvacuated;
-    const ids = this.started(this.store).filter((id) => runtime.isFailing(id) || !runtime.isRunning(id));
+    const wanted = new Set([...this.started(this.store), ...this.crashed(this.store)]);
+    const ids = [...wanted].filter((id) => runtime.isFailing(id) || !runtime.isRunning(id));
     const suspects = this.store.readNow((view) => listInstancesByIds(view, ids));
     return suspects.flatMap((record): InstanceTrouble[] => {
       const { id, project, name } = record;
       if (runtime.isFailing(id)) return [{ project, name, state: 'failing' }];
+      const exitStatus = Number(record.config[EXIT_STATUS_KEY] ?? 0);
+      if (exitStatus > 0) return [{ project, name, state: 'stopped', exitStatus }];
       // Writing backup.yaml starts nothing, and must not make the finding flicker.
       const isBusy = runtime.isBusy(id) && runtime.activity(id) !== 'describe';
       const isDown = isSettled && wantsAutostart(record) && !runtime.isRunning(id) && !isBusy;

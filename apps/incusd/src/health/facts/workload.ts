@@ -27,6 +27,7 @@ export class Workload {
       failures: [...this.poolsReconciler.failed, ...this.networksReconciler.failed, ...this.aclsReconciler.failed],
       instances: this.instances.read(),
       unhealthy: this.instances.unhealthy(),
+      unproven: this.instances.unproven(),
       snapshots: await this.snapshots.read(clock.nowMs()),
     };
   }

@@ -28,7 +28,7 @@ export const ntfy: Channel = (sending) => {
 
 /** 3 is ntfy's default, and 5 its highest. */
 const priorityOf = ({ state, severity }: NotificationItem): number =>
-  state === 'resolved' || state === 'test' ? 3 : severity === 'critical' ? 5 : 4;
+  state !== 'firing' && state !== 'event' ? 3 : severity === 'critical' ? 5 : 4;
 
 async function post(sending: Sending, url: string, body: string, headers: Readonly<Record<string, string>>): Promise<string> {
   const { client, signal } = sending;

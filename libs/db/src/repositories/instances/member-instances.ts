@@ -1,4 +1,5 @@
 /** Selections among the instances of a member, for work that is repeated and concerns few of them. Reading all records costs far more. */
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { View } from '../../store/store.js';
 import { type InstanceRecord, instanceTypeOf, listInstancesByIds } from './instances.repository.js';
 
@@ -31,6 +32,11 @@ const HAS_HOST_SOURCE = `i.id IN (
 
 /** Those that are recorded as running. */
 export const startedIds = (view: View, nodeId: number): number[] => idsWhere(view, nodeId, WAS_STARTED);
+
+const HAS_FAILED = `EXISTS (SELECT 1 FROM instances_config WHERE instance_id = i.id AND key = ? AND value NOT IN ('', '0'))`;
+
+/** Application containers whose command has ended by itself with an error. */
+export const crashedIds = (view: View, nodeId: number): number[] => idsWhere(view, nodeId, HAS_FAILED, EXIT_STATUS_KEY);
 
 /** Those that have the key, or have a profile with it. */
 export const instancesWithKey = (view: View, nodeId: number, key: string): InstanceRecord[] =>
