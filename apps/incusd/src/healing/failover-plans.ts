@@ -24,6 +24,8 @@ import { isStartProtected } from '../instances/core/security-keys.js';
 import { keepsQuorumWithout } from '../member/fault-tolerance.js';
 import { staysWithMember } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
+import { type Peers, PeersOf } from '../member/peers.js';
+import { acrossCuts } from '../member/cut-links.js';
 import { holdersOf, lossMs, needsConsent } from './copy-holders.js';
 import { Failovers } from './failovers.js';
 import { MemberHealing, targetOf } from './member-healing.js';
@@ -46,6 +48,7 @@ export class FailoverPlans {
     @Inject(Failovers) private readonly failovers: Failovers,
     @Inject(MemberHealing) private readonly healing: MemberHealing,
     @Inject(PlacementFacts) private readonly facts: PlacementFacts,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   /** @returns By ID, for the instances that are replicated or on a shared pool. */
@@ -57,7 +60,10 @@ export class FailoverPlans {
       return new Map(
         plans.map((plan) => [
           plan.instance.id,
-          { ...(common ?? this.ofCopies(view, plan, candidates)), proven_at: findFailover(view, plan.instance.id)?.at ?? null },
+          {
+            ...(common ?? this.withCuts(plan, this.ofCopies(view, plan, candidates))),
+            proven_at: findFailover(view, plan.instance.id)?.at ?? null,
+          },
         ]),
       );
     });
@@ -87,15 +93,33 @@ export class FailoverPlans {
     const name = quote(node.name);
     if (healingThresholdMs(globalConfigNow(this.store)) === undefined) return HEALING_OFF;
     if (node.state === 'evacuated') return noFailover('none', `Member ${name} is evacuated`);
-    const [status, nodes] = [this.store.log.status(), nodesNow(this.store)];
+    const status = acrossCuts(this.store.log.status(), this.peers.cutLinks(), node.identity?.member);
+    const nodes = nodesNow(this.store);
     if (!keepsQuorumWithout(status, nodes, [node.id])) {
       const silent = new Set(status.members.flatMap(({ id, reachable }) => (reachable ? [] : [id])));
-      const away = nodes.filter(({ id, identity }) => id !== node.id && silent.has(identity?.member ?? '')).map((one) => quote(one.name));
-      const remedy = away.length === 0 ? 'Add a third member' : `Bring back ${away.join(', ')}`;
+      const away = nodes.filter(({ id, identity }) => id !== node.id && silent.has(identity?.member ?? ''));
+      const remedy = away.length === 0 ? 'Add a third member' : this.remedyFor(away);
       return noFailover('blocked', `The cluster would have no quorum without ${name}. ${remedy}`);
     }
     const hasLease = this.store.readNow((view) => findLeaseMs(view, node.id)) !== undefined;
     return hasLease ? undefined : noFailover('blocked', `Member ${name} has no lease, so nothing proves that its instances have stopped`);
+  }
+
+  private remedyFor(away: readonly NodeRecord[]): string {
+    const [cut] = away.flatMap((node) => this.peers.cutFrom(node).map(({ name }) => `${quote(node.name)} and ${quote(name)}`));
+    return cut === undefined ? `Bring back ${away.map(({ name }) => quote(name)).join(', ')}` : `Repair the link between ${cut}`;
+  }
+
+  /** A member that reaches both ends of a cut link would see nothing wrong. */
+  private withCuts(plan: ReplicationPlan, found: FailoverProtection): FailoverProtection {
+    const holders = holdersOf(plan);
+    const cutOff = holders.filter((node) => this.peers.cutFrom(node).some(({ isLeader }) => isLeader));
+    if (cutOff.length > 0 && cutOff.length === holders.length)
+      return noFailover('blocked', `The leader reaches no member that has a copy. ${this.remedyFor(cutOff)}`);
+    const notes = holders
+      .filter((node) => this.peers.cutFrom(node).some(({ name }) => name === plan.instance.location))
+      .map(({ name }) => `The copy on ${quote(name)} is not updated, because the link to it is cut`);
+    return { ...found, reason: [found.reason, ...notes].filter(Boolean).join('. ') };
   }
 
   private ofCopies(view: View, plan: ReplicationPlan, candidates: Candidate[]): FailoverProtection {

@@ -14,10 +14,8 @@ import { backupFacts } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
 import { endOf, type FindingEnd, type Subject } from './finding-ends.js';
 import { Credentials } from './facts/credentials.js';
-import { faultTolerance } from '../member/fault-tolerance.js';
 import { MemberSurvey } from './facts/member-survey.js';
 import { judge } from './judge.js';
-import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { listNotificationTargets } from '@incus/db/repositories/server/notification-targets.repository.js';
 
 /** A report that also says what has become of an earlier finding. */
@@ -55,7 +53,7 @@ export class HealthService {
       nowMs: clock.nowMs(),
       self: thisMember.isClustered ? thisMember.name : '',
       directory: this.settings.paths.dir,
-      faultTolerance: faultTolerance(store.log.status(), nodesNow(store)),
+      faultTolerance: this.survey.faultTolerance(),
       externalLog: store.log.status().external,
       commit,
       isFinalized: store.schemaVersion >= store.newestSchema,

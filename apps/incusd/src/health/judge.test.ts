@@ -107,6 +107,11 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['an offline member that ran instances', withB({ answer: silent(true, 2) }), ['critical member b']],
   ['an offline member without instances', withB({ answer: silent(true, 0) }), ['warning member b']],
   ['a member whose API hangs', withB({ answer: { kind: 'error', message: 'no answer in time' } }), ['warning member b']],
+  [
+    'a member behind a cut link',
+    cluster({ members: [member('a', { cutFrom: ['b'] }), member('b', { cutFrom: ['a'], answer: silent(true, 2) }), member('c')] }),
+    ['critical link', 'warning member b'],
+  ],
   ['an evacuated member', withB({ state: 'evacuated' }), ['warning member b']],
   ['no quorum', onB(unconfirmed, { faultTolerance: -1 }), ['critical quorum']],
   ['no leader', cluster({ members: ['a', 'b'].map((name) => member(name, { answer: answer(unconfirmed) })) }), ['critical quorum']],

@@ -14,10 +14,12 @@ import { disks, pools } from './checks/storage.js';
 import { hasFailed } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
 import { lastingWarnings, warnings } from './checks/warnings.js';
+import { links } from './checks/links.js';
 
 /** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/clusters/health.md`. */
 const CHECKS: Readonly<Record<string, Check>> = {
   quorum,
+  link: links,
   member: members,
   version: versions,
   replica: replicas,

@@ -4,6 +4,7 @@ import { isStalled } from '@incus/db/store/proposals.js';
 import { until } from '../deadline.js';
 import { everyRound } from './rounds.js';
 import { isPaused, type Presence, presenceIn } from './presence.js';
+import { CutLinks } from './cut-links.js';
 
 /** Pause between two rounds. */
 export const ROUND_MS = 250;
@@ -78,6 +79,7 @@ interface Wait {
  * says nothing: members that stopped, lost power or were cut off close no connection.
  */
 export class FailureDetector {
+  readonly links = new CutLinks();
   /** Members that leave for good stay here: they are few. */
   private readonly silent = new Map<LogMemberId, number>();
   private readonly stalled = new Map<LogMemberId, number>();
@@ -114,6 +116,7 @@ export class FailureDetector {
   round(passedMs = ROUND_MS): void {
     const status = this.status();
     const { role, members } = status;
+    this.links.round(status, passedMs);
     this.leadingMs = role === 'leader' ? this.leadingMs + passedMs : 0;
     this.healthyLeadingMs = role === 'leader' && !isStalled(status, status.self) ? this.healthyLeadingMs + passedMs : 0;
     for (const { id, reachable, note } of members) {

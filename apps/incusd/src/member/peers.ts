@@ -10,6 +10,7 @@ import type { Caller } from '../access/caller.js';
 import { until } from '../deadline.js';
 import { port } from '../port.js';
 import type { WebSocket } from 'ws';
+import type { CutLink } from './cut-links.js';
 import { DiskStalled, type FailureDetector, type Patience } from './failure-detector.js';
 import { type CallName, INTERNAL_SOCKETS, internalRequest, type ReplyOf, type RequestOf, type SocketName } from './internal-calls.js';
 import type { MemberClient, MemberRequest } from './member-client.js';
@@ -127,6 +128,20 @@ export class Peers {
   versionOf(node: NodeRecord): string {
     if (node.id === this.thisMember.id) return RELEASE;
     return this.presenceOf(node)?.version ?? releaseOfSchema(node.schema);
+  }
+
+  cutLinks(): CutLink[] {
+    return this.failureDetector.links.confirmed;
+  }
+
+  /** The members with which a running member has no connection, although they run too. */
+  cutFrom(node: NodeRecord): { readonly name: string; readonly isLeader: boolean; readonly cutMs: number }[] {
+    return this.cutLinks().flatMap(({ ends, cutMs }) => {
+      const isEnd = ({ identity }: NodeRecord): boolean => ends.includes(identity?.member ?? '');
+      const other = nodesNow(this.store).find((one) => one.id !== node.id && one.state !== 'pending' && isEnd(one));
+      if (other === undefined || !isEnd(node)) return [];
+      return [{ name: other.name, isLeader: other.identity?.member === this.store.log.status().leader, cutMs }];
+    });
   }
 
   /** Its database found no space on its disk. */

@@ -26,6 +26,8 @@ export interface Presence {
   /** Differs for each process. */
   readonly boot: string;
   readonly stalled?: readonly StalledDisk[] | undefined;
+  /** The members that it does not hear, by their IDs in the log. Absent if it does not say, as before 0.4.0. */
+  readonly misses?: readonly string[] | undefined;
 }
 
 const PresenceSchema = z.object({
@@ -33,12 +35,13 @@ const PresenceSchema = z.object({
   version: z.string(),
   boot: z.string(),
   stalled: z.array(z.object({ kind: z.string(), name: z.string() })).optional(),
+  misses: z.array(z.string()).optional(),
 }) satisfies z.ZodType<Presence>;
 
 export const BOOT = randomBytes(4).toString('hex');
 
-export const noteOf = (phase: MemberPhase, stalled: readonly StalledDisk[] = []): string =>
-  JSON.stringify({ phase, version: RELEASE, boot: BOOT, stalled: stalled.length > 0 ? stalled : undefined } satisfies Presence);
+export const noteOf = (phase: MemberPhase, stalled: readonly StalledDisk[] = [], misses?: readonly string[]): string =>
+  JSON.stringify({ phase, version: RELEASE, boot: BOOT, stalled: stalled.length > 0 ? stalled : undefined, misses } satisfies Presence);
 
 /** Each request to another member looks at its note. */
 const parsed = new Map<string, Presence | undefined>();

@@ -214,5 +214,7 @@ export function whyUnavailable(status: LogStatus, nameOf: (member: string) => st
   const missing = voters.filter((member) => !member.reachable).map((member) => nameOf(member.id));
   if (missing.length === 0)
     return status.leader === undefined ? 'no leader is elected yet' : 'the database is too busy, or its disk is too slow';
-  return `${voters.length - missing.length} of ${voters.length} database members are reachable, missing: ${missing.join(', ')}`;
+  const counts = `${voters.length - missing.length} of ${voters.length} database members are reachable, missing: ${missing.join(', ')}`;
+  const hearsLeader = status.members.some(({ id, reachable }) => id === status.leader && reachable);
+  return hasMajority(status) && !hearsLeader ? `${counts}. This member reaches no leader: if that lasts, ask a different one` : counts;
 }

@@ -101,3 +101,12 @@ test('stalled disks are named, and only the system disk makes a member offline',
   expect(health({ isStalled: true }, 1_000).status).toBe('Online');
   expect(health({ isStalled: true }, 20_000)).toMatchObject({ status: 'Offline', message: 'The system disk does not answer' });
 });
+
+test('across a cut link, a member is offline only if the leader misses it', () => {
+  const seenByFollower = (isLeader: boolean) => {
+    const cutFrom = [{ name: 'one', isLeader, cutMs: 30_000 }];
+    return healthOf(node(), { ...observed(isLeader, 30_000), status: { ...status(isLeader), leader: 'c' }, cutFrom }, 20_000);
+  };
+  expect(seenByFollower(true)).toMatchObject({ status: 'Offline', message: expect.stringContaining('and the leader "one"') });
+  expect(seenByFollower(false)).toMatchObject({ status: 'Online', message: expect.stringContaining('and "one"') });
+});

@@ -1,5 +1,6 @@
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Peers } from '../../member/peers.js';
 import { presenceIn, type StalledDisk } from '../../member/presence.js';
 
 export interface Health {
@@ -9,6 +10,8 @@ export interface Health {
   /** Set if it is offline for lack of heartbeats. */
   readonly silentMs?: number;
 }
+
+type Cuts = ReturnType<Peers['cutFrom']>;
 
 /** What this member knows about another one. */
 export interface Observation {
@@ -20,6 +23,7 @@ export interface Observation {
   readonly phase?: string | undefined;
   /** Since it reported that the disk of its database does not answer. */
   readonly stalledMs?: number;
+  readonly cutFrom?: Cuts;
   readonly nowMs: number;
 }
 
@@ -33,7 +37,7 @@ const PHASE_MESSAGES: ReadonlyMap<string, string> = new Map([
 /** The status that operators see. @param thresholdMs A member without a heartbeat for this long is offline. */
 export function healthOf(
   node: NodeRecord,
-  { status, sinceHeartbeatMs, hasLeft, phase = '', stalledMs = 0, nowMs }: Observation,
+  { status, sinceHeartbeatMs, hasLeft, phase = '', stalledMs = 0, cutFrom = [], nowMs }: Observation,
   thresholdMs: number,
 ): Health {
   const member = node.identity?.member ?? '';
@@ -43,7 +47,11 @@ export function healthOf(
   if (!isReachable && inLog === undefined)
     return { status: 'Offline', message: 'No heartbeat: the member is no longer in the cluster log', isReachable };
   const silentMs = isReachable ? 0 : sinceHeartbeatMs;
-  if (silentMs >= thresholdMs) {
+  const cuts = cutFrom.length === 0 ? '' : cutsText(cutFrom);
+  // The leader's view counts for the cluster, whichever member is asked.
+  const leaderMissesMs = status.leader === status.self ? silentMs : (cutFrom.find(({ isLeader }) => isLeader)?.cutMs ?? 0);
+  if (cuts !== '' && leaderMissesMs >= thresholdMs) return { status: 'Offline', message: cuts, isReachable };
+  if (cuts === '' && silentMs >= thresholdMs) {
     const heardAt = new Date(nowMs - silentMs).toISOString();
     return { status: 'Offline', message: `No heartbeat for ${seconds(silentMs)} (${heardAt})`, isReachable, silentMs };
   }
@@ -51,16 +59,21 @@ export function healthOf(
   const disks = isStalled ? [{ kind: 'system', name: '' }] : (presenceIn(inLog?.note)?.stalled ?? []);
   const stalls = isReachable ? disks.map((disk) => `${titleOf(disk)} does not answer`).join('. ') : '';
   if (isStalled && stalledMs >= thresholdMs) return { status: 'Offline', message: stalls, isReachable };
-  const maintenance = stalls || 'Unavailable due to maintenance';
+  const maintenance = stalls || cuts || 'Unavailable due to maintenance';
   if (node.state === 'evacuated') return { status: 'Evacuated', message: maintenance, isReachable };
   if (node.state === 'evacuating') return { status: 'Evacuating', message: maintenance, isReachable };
   if (node.state === 'restoring') return { status: 'Restoring', message: maintenance, isReachable };
   if (isReachable && inLog?.isFull === true) return { status: 'Online', message: 'The disk that holds the database is full', isReachable };
-  if (stalls !== '') return { status: 'Online', message: stalls, isReachable };
+  if (stalls !== '' || cuts !== '') return { status: 'Online', message: stalls || cuts, isReachable };
   const message = isReachable
     ? (PHASE_MESSAGES.get(phase) ?? 'Fully operational')
     : `No heartbeat for ${seconds(silentMs)}; not yet considered offline`;
   return { status: 'Online', message, isReachable };
+}
+
+function cutsText(cuts: Cuts): string {
+  const names = cuts.map(({ name, isLeader }) => `${isLeader ? 'the leader ' : ''}"${name}"`);
+  return `Running, but no heartbeat passes between it and ${names.join(', ')}`;
 }
 
 function titleOf({ kind, name }: StalledDisk): string {

@@ -107,7 +107,8 @@ export class MembersService {
     const [sinceHeartbeatMs, hasLeft] = [this.peers.sinceHeartbeatMs(member), this.peers.hasLeft(member)];
     const phase = this.peers.presenceOf(node)?.phase;
     const stalledMs = this.peers.stalledMs(member);
-    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, stalledMs, nowMs: clock.nowMs() }, offlineMs);
+    const cutFrom = this.peers.cutFrom(node);
+    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, stalledMs, cutFrom, nowMs: clock.nowMs() }, offlineMs);
     // Other members may still reach it: only the leader's view counts for the cluster.
     if (health.isReachable || status.leader === status.self) return health;
     return { ...health, message: `${health.message}, as seen from ${this.thisMember.name}` };

@@ -17,6 +17,8 @@ const namesOf = (members: readonly Member[]): string => members.map(({ name }) =
 
 const isAway = ({ kind }: Answer): boolean => kind === 'silent' || kind === 'stalled';
 
+const hasCutLink = ({ cutFrom = [] }: Member): boolean => cutFrom.length > 0;
+
 const isConfirmed = ({ members }: ClusterFacts): boolean =>
   members.some(({ answer }) => answer.kind === 'facts' && answer.facts.replica.isCurrent);
 
@@ -27,7 +29,9 @@ export const quorum: Check = (facts) => {
   const lost = members.filter(({ isVoter, isFull, answer }) => isVoter && (isFull || isAway(answer)));
   const without = lost.length === 0 ? '' : ` without ${namesOf(lost)}`;
   if (faultTolerance < 0) {
-    const advice = 'Start the missing voters, or free their disks. If they are lost for good, run the second command on one survivor';
+    const advice =
+      'Ask a different member first: this one may be cut off. Start the missing voters, or free their disks. ' +
+      'If they are lost for good, run the second command on one survivor';
     const commands = [START, 'incusd cluster recover-from-quorum-loss --dry-run'];
     return [{ severity: 'critical', message: `The cluster has no quorum${without}: nothing can be changed`, advice, commands }];
   }
@@ -37,6 +41,10 @@ export const quorum: Check = (facts) => {
     return [{ severity: 'critical', message, advice, commands: [READ_LOG] }];
   }
   if (faultTolerance > 0 || members.length === 1) return [];
+  if (members.some(hasCutLink) && lost.every(hasCutLink)) {
+    const message = 'The failure of one voter can stop the cluster while a link is cut';
+    return [{ severity: 'warning', message, advice: 'Repair the link', commands: [incus('cluster list --stale')] }];
+  }
   const message = `The failure of one more voter stops the cluster${without}`;
   if (lost.length > 0)
     return [{ severity: 'warning', message, advice: 'Start the missing voters, or free their disks', commands: [START] }];
@@ -81,7 +89,7 @@ export const members: Check = (facts) =>
     })),
   );
 
-function availability({ name, answer }: Member): Finding[] {
+function availability({ name, answer, cutFrom = [] }: Member): Finding[] {
   if (answer.kind === 'stalled') return [stalledDisk(name, answer)];
   if (answer.kind === 'error') {
     const message = `The daemon runs, but could not be checked: ${answer.message}`;
@@ -90,6 +98,10 @@ function availability({ name, answer }: Member): Finding[] {
     ];
   }
   if (answer.kind !== 'silent') return [];
+  if (cutFrom.length > 0) {
+    const message = 'The member runs, but could not be checked across the cut link';
+    return [{ severity: 'warning', message, advice: 'Ask a member that reaches it', commands: [incus('cluster health')] }];
+  }
   const { isOffline, instances, silentMs } = answer;
   const reason = silentMs === undefined ? answer.message : `No heartbeat for ${duration(silentMs)}`;
   const affected = instances === 0 ? '' : `. It ran ${counted(instances, 'instance')}`;
@@ -137,9 +149,9 @@ export const versions: Check = ({ members, isFinalized }) => {
 };
 
 export const replicas: Check = (facts) =>
-  facts.members.flatMap(({ name, answer, unreplicated = 0, isFull }): Finding[] => {
-    // Both have findings of their own, and without a quorum no replica is current.
-    if (isAway(answer) || isFull || facts.faultTolerance < 0) return [];
+  facts.members.flatMap(({ name, answer, unreplicated = 0, isFull, cutFrom = [] }): Finding[] => {
+    // These have findings of their own, and without a quorum no replica is current.
+    if (isAway(answer) || isFull || cutFrom.length > 0 || facts.faultTolerance < 0) return [];
     const replica = answer.kind === 'facts' ? answer.facts.replica : undefined;
     const unapplied = replica === undefined ? 0 : (replica.unapplied ?? Math.max(facts.commit, replica.commit) - replica.applied);
     const behind = Math.max(unreplicated, unapplied);

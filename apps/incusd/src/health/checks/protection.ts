@@ -11,22 +11,27 @@ const urlOf = ({ type, project, pool, name }: Protection): string =>
     ? link(project, 'instances', name)
     : link(project, 'storage-pools', pool, ...(type === 'volume' ? ['volumes', 'custom'] : ['buckets']), name);
 
-/** One finding for the instances of a member that have the same obstacle. Missing copies have findings of their own. */
+/** One finding for the instances of a member that have the same obstacle. Missing copies have findings of their own, until they are needed. */
 export const failovers: Check = ({ protection, members }) => {
+  const isLost = (member: string): boolean =>
+    members.some(({ name, answer }) => name === member && answer.kind === 'silent' && answer.isOffline);
   const groups = new Map<string, Protection[]>();
   for (const object of protection.objects) {
     const { type, location, failover } = object;
-    if (type !== 'instance' || failover.status !== 'blocked' || failover.reason === NO_COPY_YET) continue;
+    if (type !== 'instance' || failover.status !== 'blocked' || (failover.reason === NO_COPY_YET && !isLost(location))) continue;
     const key = `${location} ${failover.reason}`;
     groups.set(key, [...(groups.get(key) ?? []), object]);
   }
   return [...groups.values()].flatMap(([first, ...more]): Finding[] => {
     if (first === undefined) return [];
-    const isLost = members.some(({ name, answer }) => name === first.location && answer.kind === 'silent' && answer.isOffline);
     const who = `Instance ${named(first.name, first.project)}${more.length === 0 ? '' : ` and ${counted(more.length, 'other')}`}`;
     const message = `${who} cannot fail over: ${first.failover.reason}`;
     const where = { member: first.location, entity_url: more.length === 0 ? urlOf(first) : '' };
-    return [{ severity: isLost ? 'critical' : 'warning', ...where, message, advice: 'Remove the cause', commands: [LIST] }];
+    if (isLost(first.location))
+      return [
+        { severity: 'critical', ...where, message, advice: `Bring ${quote(first.location)} back, or remove the cause`, commands: [LIST] },
+      ];
+    return [{ severity: 'warning', ...where, message, advice: 'Remove the cause', commands: [LIST] }];
   });
 };
 

@@ -1,6 +1,7 @@
 import type { InstanceCopy, InstanceReplication } from '@incus/api/instances/replication.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../access/caller.js';
+import type { ClusterFacts } from '../facts/cluster-facts.js';
 import { type Check, duration, type Finding, incus, named } from './check.js';
 
 export const replication: Check = (facts) =>
@@ -13,13 +14,23 @@ export const replication: Check = (facts) =>
       .map((copy) => ({
         ...common,
         message: `${problemOf(instance, copy)}${copy.error === '' ? '' : `: ${copy.error}`}`,
-        advice: copy.status === 'diverged' ? `Bring ${quote(copy.member)} back` : 'Update it now. If that fails, the error names the cause',
+        advice: adviceFor(facts, location, copy),
         commands: copy.status === 'diverged' ? [list] : [incus('replication sync', [name], { project }), list],
       }));
     if (error === '') return ofCopies;
     const message = `Instance ${named(name, project)} is not replicated as configured: ${error}`;
     return [{ ...common, message, advice: 'Fix the cause, or change the configuration', commands: [list] }, ...ofCopies];
   });
+
+function adviceFor({ members }: ClusterFacts, location: string, { member, status }: InstanceCopy): string {
+  if (members.some(({ name, cutFrom }) => name === location && cutFrom?.includes(member)))
+    return `Repair the link between ${quote(location)} and ${quote(member)}`;
+  const away = members.filter(({ name, answer }) => [location, member].includes(name) && answer.kind === 'silent');
+  if (away.length > 0) return `Bring ${away.map(({ name }) => quote(name)).join(' and ')} back`;
+  return status === 'diverged'
+    ? 'The members save it by themselves. Keep both running'
+    : 'Update it now. If that fails, the error names the cause';
+}
 
 function problemOf(
   { name, project, interval_seconds: interval }: InstanceReplication,

@@ -33,6 +33,8 @@ export interface Member {
   readonly isFull: boolean;
   /** Committed log entries that are not on its disk. Only the leader knows. */
   readonly unreplicated: number | undefined;
+  /** The members with which it has no connection, although both run. */
+  readonly cutFrom?: readonly string[];
   readonly answer: Answer;
 }
 

@@ -12,6 +12,8 @@ import type { Answer, Member } from './cluster-facts.js';
 import { OwnFacts } from './own-facts.js';
 import { MEMBER_MS } from './patience.js';
 import { hasStalledSystem, isPaused, presenceIn } from '../../member/presence.js';
+import { faultTolerance } from '../../member/fault-tolerance.js';
+import { acrossCuts } from '../../member/cut-links.js';
 
 /** Asks all members for their facts at once. A member that does not answer is a fact too. */
 @Injectable()
@@ -38,9 +40,18 @@ export class MemberSurvey {
         isFull: inLog?.isFull === true,
         // A new leader starts with 0 for every member.
         unreplicated: inLog?.match ? commit - inLog.match : undefined,
+        cutFrom: this.peers.cutFrom(node).map(({ name }) => name),
         answer,
       };
     });
+  }
+
+  /** A cut link lowers it, but the quorum holds as long as one member reaches a majority. */
+  faultTolerance(): number {
+    const status = this.store.log.status();
+    const nodes = nodesNow(this.store);
+    const seenHere = faultTolerance(status, nodes);
+    return Math.max(Math.min(seenHere, 0), faultTolerance(acrossCuts(status, this.peers.cutLinks()), nodes));
   }
 
   private async ask(node: NodeRecord): Promise<Answer> {
