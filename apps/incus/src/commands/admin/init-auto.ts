@@ -13,10 +13,14 @@ import { backingFileSystem, storageDrivers, varPath } from './local-daemon.js';
 import { HTTPS_PORT } from './network-address.js';
 import { ifFound } from '../../cli/if-found.js';
 
+type NewNetwork = Readonly<Record<'name' | 'type', string>>;
 type Devices = Record<string, Record<string, string>>;
 
-/** What `--auto` and `--minimal` set up: a storage pool, a bridge and both in the default profile, where absent. */
-export async function preseedOfFlags(client: IncusClient, server: Server, flags: InitFlags): Promise<InitPreseed> {
+/**
+ * What `--auto` and `--minimal` set up: a storage pool, a bridge and both in the default profile, where absent.
+ * @param kind Of the network, in place of the bridge.
+ */
+export async function preseedOfFlags(client: IncusClient, server: Server, flags: InitFlags, kind?: NewNetwork): Promise<InitPreseed> {
   checkStorageFlags(server, flags);
   if (flags['network-address'] === '' && flags['network-port'] !== -1)
     throw new Error("--network-port can't be used without --network-address");
@@ -30,7 +34,7 @@ export async function preseedOfFlags(client: IncusClient, server: Server, flags:
   const devices: Devices = {};
   const pool = pools.length === 0 ? poolOfFlags(server, flags) : undefined;
   if (pool !== undefined) devices['root'] = { type: 'disk', path: '/', pool: pool.name };
-  const network = (await needsNetwork(client)) ? newNetwork() : undefined;
+  const network = (await needsNetwork(client)) ? newNetwork(kind ?? freeBridge()) : undefined;
   if (network !== undefined) devices['eth0'] = { type: 'nic', network: network.name, name: 'eth0' };
   const profile = { config: {}, description: '', devices, name: 'default', Project: 'default' };
   const config: Record<string, string> = flags['manage-firewalls'] ? { [MANAGE_FIREWALLS]: 'true' } : {};
@@ -98,8 +102,16 @@ async function needsNetwork(client: IncusClient): Promise<boolean> {
   return !Object.values(profile?.value.devices ?? {}).some((device) => device['type'] === 'nic');
 }
 
-function newNetwork(): InitNetworksProjectPost {
+const newNetwork = ({ name, type }: NewNetwork): InitNetworksProjectPost => ({
+  config: {},
+  description: '',
+  name,
+  type,
+  Project: 'default',
+});
+
+function freeBridge(): NewNetwork {
   let index = 0;
   while (existsSync(`/sys/class/net/incusbr${index}`)) index++;
-  return { config: {}, description: '', name: `incusbr${index}`, type: '', Project: 'default' };
+  return { name: `incusbr${index}`, type: '' };
 }

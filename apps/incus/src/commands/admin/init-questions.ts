@@ -19,7 +19,7 @@ import { confirmJoin } from '../cluster/join-steps.js';
 import { introduceServer, redeemJoinToken } from './cluster-join.js';
 import { askFirewalls } from './init-firewalls.js';
 import { askStoragePool } from './init-storage-questions.js';
-import { canonicalAddress, HTTPS_PORT, ownAddress } from './network-address.js';
+import { canonicalAddress, HTTPS_PORT, isWildcard, ownAddress } from './network-address.js';
 import { ifFound } from '../../cli/if-found.js';
 
 /** Turns a check into what askText wants. */
@@ -40,7 +40,7 @@ const emptyPreseed = (): InitPreseed => ({
   cluster: null,
 });
 
-const emptyCluster = (): InitClusterPreseed => ({
+export const emptyCluster = (): InitClusterPreseed => ({
   server_name: '',
   enabled: true,
   member_config: null,
@@ -95,7 +95,7 @@ async function askServerAddress(server: Server): Promise<string> {
   for (;;) {
     const question = `What IP address or DNS name should be used to reach this server? [default=${own}]: `;
     const address = canonicalAddress(askText(question, own, () => undefined));
-    const invalid = ['', '::', '0.0.0.0'].includes(parseHostPort(address).host) ? 'Invalid IP address or DNS name' : undefined;
+    const invalid = isWildcard(parseHostPort(address).host) ? 'Invalid IP address or DNS name' : undefined;
     const problem = invalid ?? (isOurs(server, address) ? undefined : await bindProblem(address));
     if (problem === undefined) return address;
     printErrorLine(`Invalid input: ${problem}\n`);
@@ -151,13 +151,13 @@ const BRIDGE: NetworkKind = {
   ...{ type: '', name: 'incusbr0', noun: 'bridge', title: 'network bridge' },
   question: 'Would you like to create a new local network bridge?',
 };
-const MESH: NetworkKind = {
+export const MESH: NetworkKind = {
   ...{ type: 'mesh', name: 'incusnet0', noun: 'network', title: 'network' },
   question: 'Would you like to create a mesh network, which connects the instances of all members?',
 };
 
 /** The network is created before the cluster, so the daemon would miss VXLAN only after this command has ended. */
-async function canOfferMesh(client: IncusClient): Promise<boolean> {
+export async function canOfferMesh(client: IncusClient): Promise<boolean> {
   if (!(await client.hasExtension('x_mesh_networks'))) return false;
   const probe = ['--net', 'ip', 'link', 'add', 'probe', 'type', 'vxlan', 'id', '1', 'dstport', '4789'];
   // Without root the probe fails for a different reason, and most kernels have VXLAN.

@@ -12,6 +12,8 @@ import { readYaml } from '../../input/yaml-reader.js';
 import { onFiles } from '../../output/system-error.js';
 import { requireEtcdChoice } from '../cluster/etcd.js';
 import { joinCluster } from '../cluster/join-steps.js';
+import { quoted } from '../../output/go-text.js';
+import { printLine } from '../../output/stdio.js';
 import { redeemJoinToken } from './cluster-join.js';
 import { preseedOfFlags } from './init-auto.js';
 import { printDump } from './init-dump.js';
@@ -21,6 +23,7 @@ import { INIT_FLAGS } from './init-flags.js';
 import { askPreseed, askWitnessPreseed } from './init-questions.js';
 import { localDaemon } from './local-daemon.js';
 import { applyPreseed } from './preseed-apply.js';
+import { firstMemberPreseed, joinByToken } from './init-cluster.js';
 
 export const init = command({
   name: 'init',
@@ -34,18 +37,28 @@ init --auto [--network-address=IP] [--network-port=8443] [--storage-backend=dir]
 
 init --preseed [FILE]
 
+init --cluster NAME [--network-address=IP] [--storage-backend=btrfs]
+
+init --join TOKEN [--witness] [--network-address=IP] [--storage-create-device=DEVICE]
+
 init --witness
 
 init --dump`,
   flags: INIT_FLAGS,
-  async run({ args, flags }) {
-    checkCombination(flags);
+  async run({ cli, args, flags, given }) {
+    if (given.has('cluster') || given.has('join')) checkClusterFlags(flags, args);
+    else checkCombination(flags);
     const client = localDaemon();
     const server = await client.server().catch((error: unknown) => {
       throw new Error(`Failed to connect to local daemon: ${messageOf(error)}`, { cause: error });
     });
     if (flags.dump) return printDump(client, server);
     if (flags.witness) await client.requireExtension('x_witness');
+    if (flags.join !== '') {
+      const { name, address } = await joinByToken(client, server, flags);
+      if (!cli.quiet) printLine(`Joined the cluster as ${flags.witness ? 'witness' : 'member'} ${quoted(name)} at ${address}`);
+      return warnOfFirewalls(client);
+    }
     const preseed = await (flags.preseed ? readPreseed(args[0]) : preseedFor(client, server, flags));
     if (preseed.cluster?.x_etcd) await requireEtcdChoice(client);
     if (preseed.cluster !== null) await completeCluster(preseed, preseed.cluster);
@@ -55,9 +68,19 @@ init --dump`,
     if (flags.witness)
       throw new Error('--witness needs a preseed that joins a cluster: set cluster.server_address and cluster.cluster_token');
     await applyPreseed(client, preseed);
+    if (flags.cluster !== '' && !cli.quiet)
+      printLine(`Created a cluster with member ${quoted(flags.cluster)} at ${preseed.config['cluster.https_address']}`);
     await warnOfFirewalls(client);
   },
 });
+
+function checkClusterFlags(flags: InitFlags, args: readonly string[]): void {
+  if ((flags.cluster === '') === (flags.join === '')) throw new Error('Specify either --cluster with a name, or --join with a token');
+  if (flags.preseed || flags.dump || args.length > 0) throw new Error("Can't use --cluster or --join with --preseed, --dump or arguments");
+  if (flags.witness && flags.join === '') throw new Error('The first member of a cluster cannot be a witness');
+  if (flags['manage-firewalls'] && flags.join !== '')
+    throw new Error("Can't use --manage-firewalls with --join: set network.manage_firewalls in the cluster");
+}
 
 function checkCombination(flags: InitFlags): void {
   if (flags.auto && flags.preseed) throw new Error("Can't use --auto and --preseed together");
@@ -77,6 +100,7 @@ function checkCombination(flags: InitFlags): void {
 }
 
 function preseedFor(client: IncusClient, server: Server, flags: InitFlags): Promise<InitPreseed> {
+  if (flags.cluster !== '') return firstMemberPreseed(client, server, flags);
   if (flags.auto || flags.minimal) return preseedOfFlags(client, server, flags);
   return flags.witness ? askWitnessPreseed(server) : askPreseed(client, server);
 }

@@ -9,12 +9,14 @@ export function canonicalAddress(address: string): string {
   return joinHostPort(host, port || HTTPS_PORT);
 }
 
-/** The first address of this machine others could use; empty without one. */
-export function ownAddress(): string {
-  for (const addresses of Object.values(networkInterfaces())) {
-    for (const { address, internal } of addresses ?? []) {
-      if (!internal && !/^(fe80|169\.254\.)/i.test(address)) return address;
-    }
-  }
-  return '';
-}
+export const isWildcard = (host: string): boolean => ['', '::', '0.0.0.0'].includes(host);
+
+/** The addresses of this machine that others could use. */
+export const ownAddresses = (): string[] =>
+  Object.values(networkInterfaces())
+    .flatMap((addresses) => addresses ?? [])
+    .filter(({ address, internal }) => !internal && !/^(fe80|169\.254\.)/i.test(address))
+    .map(({ address }) => address);
+
+/** The first of them; empty without one. */
+export const ownAddress = (): string => ownAddresses()[0] ?? '';

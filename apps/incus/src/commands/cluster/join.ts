@@ -6,7 +6,7 @@ import type { Cli, Resource } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { askText } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
-import { canonicalAddress, HTTPS_PORT, ownAddress } from '../admin/network-address.js';
+import { canonicalAddress, HTTPS_PORT, isWildcard, ownAddress } from '../admin/network-address.js';
 import { askMemberConfig, confirmJoin, joinCluster } from './join-steps.js';
 
 export const join = command({
@@ -58,6 +58,6 @@ function askAddress({ environment }: Server): string {
   const [listening] = environment?.addresses ?? [];
   const usual = listening === undefined ? ownAddress() : listening.replace(new RegExp(`:${HTTPS_PORT}$`), '');
   return askText(`What IP address or DNS name should be used to reach this server? [default=${usual}]: `, usual, (text) => {
-    if (['', '::', '0.0.0.0'].includes(parseHostPort(canonicalAddress(text)).host)) throw new Error('Invalid IP address or DNS name');
+    if (isWildcard(parseHostPort(canonicalAddress(text)).host)) throw new Error('Invalid IP address or DNS name');
   });
 }
