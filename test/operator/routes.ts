@@ -46,6 +46,7 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
     `POST ${POOL}/volumes`,
     `PATCH ${VOLUME}`,
     'POST /1.0/cluster/members',
+    'POST /1.0/x-protection',
   ],
   'They work inside one instance or volume, where the operator writes its markers itself': [
     ...['bitmaps', 'console', 'debug/repair', 'exec', 'files', 'logs/*', 'metadata*', 'nvram*', 'port-forward'].map(

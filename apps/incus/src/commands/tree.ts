@@ -101,8 +101,8 @@ export const COMMANDS: readonly LazyCommand[] = [
   { name: 'project', short: 'Manage projects', load: async () => (await import('./project.js')).project },
   {
     name: 'protection',
-    short: 'Show how instances, volumes and buckets are protected',
-    load: async () => (await import('./protection.js')).protection,
+    short: 'Protect instances, and show what is protected',
+    load: async () => (await import('./protection/protection.js')).protection,
   },
   { name: 'publish', short: 'Publish instances as images', load: async () => (await import('./instance/publish.js')).publish },
   { name: 'query', short: 'Send a raw query to the server', hidden: true, load: async () => (await import('./query.js')).query },

@@ -63,7 +63,6 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-image-updates':
     case 'x-instances':
     case 'x-instance-glances':
-    case 'x-protection':
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
     case 'x-backup-jobs':
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
@@ -78,7 +77,9 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
       return undefined;
     case 'x-stack-layouts':
       return { entitlement: 'can_view', type: 'project', name: '' };
+    case 'x-protection':
     case 'x-stacks':
+      // The services judge each object of a change.
       return reads
         ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true }
         : { entitlement: 'can_view', type: 'project', name: '' };

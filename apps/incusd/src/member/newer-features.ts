@@ -290,6 +290,8 @@ export const NEWER_FEATURES = {
   exitStatus: 24,
   // The table `applied_sets`.
   stacks: 24,
+  // Release 0.3.0 has neither the route nor the interval that it chooses.
+  protectionSetup: 25,
   // The extension that announces `network.manage_firewalls`.
   manageFirewalls: 25,
   // The table `nodes_restarts`.

@@ -19,8 +19,10 @@ const OF_SERVERS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** @returns The objects for which a request needs a server, or undefined if a witness can answer it. */
-export const objectsOfServer = (method: string, collection: string, name: string | undefined): string | undefined =>
-  collection === 'instances' && method === 'POST' && (name ?? '') === '' ? 'instances' : OF_SERVERS.get(collection);
+export function objectsOfServer(method: string, collection: string, name: string | undefined): string | undefined {
+  const isOfInstances = collection === 'x-protection' || (collection === 'instances' && (name ?? '') === '');
+  return method === 'POST' && isOfInstances ? 'instances' : OF_SERVERS.get(collection);
+}
 
 /** The server to which a witness passes such a request: always the same one while that is in service, because it keeps image tokens. */
 export function serverForWitness(nodes: readonly NodeRecord[], isAvailable: (node: NodeRecord) => boolean): NodeRecord | undefined {

@@ -42,7 +42,7 @@ export class FailoverOutlook {
       const obstacles =
         arriving.length === 0
           ? {}
-          : await this.ask(
+          : await this.obstaclesOn(
               target,
               arriving.map(([id]) => id),
             );
@@ -58,7 +58,8 @@ export class FailoverOutlook {
     return instance !== undefined && needsHostPaths(instance);
   }
 
-  private async ask(target: NodeRecord, ids: number[]): Promise<Readonly<Record<string, string>>> {
+  /** @returns By ID, why the target could not start an instance. */
+  async obstaclesOn(target: NodeRecord, ids: number[]): Promise<Readonly<Record<string, string>>> {
     if (target.id === this.thisMember.id) return this.obstacles.of(ids);
     if (!this.peers.gate.answers(target, 'startObstacles')) return {};
     return this.peers

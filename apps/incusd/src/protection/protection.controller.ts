@@ -1,19 +1,35 @@
-import { Controller, Get, Inject } from '@nestjs/common';
+import { Controller, Get, Inject, Post } from '@nestjs/common';
+import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import { ProtectionPostSchema } from '@incus/api/cluster/protection-setup.schema.js';
 import type { Caller } from '../access/caller.js';
 import { type AnswerTo, Serves } from '../http/internal-route.js';
-import { type Reply, sync } from '../http/reply.js';
-import { CallerOf } from '../http/request.js';
+import { accepted, type Reply, sync } from '../http/reply.js';
+import { CallerOf, Json } from '../http/request.js';
 import type { RequestOf } from '../member/internal-calls.js';
 import { ProtectionService } from './protection.service.js';
 import { StartObstacles } from './start-obstacles.js';
+import { ProtectionSetup } from './setup/setup.service.js';
 
 @Controller('1.0/x-protection')
 export class ProtectionController {
-  constructor(@Inject(ProtectionService) private readonly protection: ProtectionService) {}
+  constructor(
+    @Inject(ProtectionService) private readonly protection: ProtectionService,
+    @Inject(ProtectionSetup) private readonly setup: ProtectionSetup,
+  ) {}
 
   @Get()
   async list(@CallerOf caller: Caller): Promise<Reply> {
     return sync(await this.protection.list(caller));
+  }
+
+  @Post()
+  async change(@CallerOf caller: Caller, @Json(ProtectionPostSchema) post: ProtectionPost): Promise<Reply> {
+    return accepted(await this.setup.begin(caller, post));
+  }
+
+  @Post('x-plan')
+  async plan(@CallerOf caller: Caller, @Json(ProtectionPostSchema) post: ProtectionPost): Promise<Reply> {
+    return sync(await this.setup.plan(caller, post));
   }
 }
 

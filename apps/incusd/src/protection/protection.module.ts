@@ -4,15 +4,22 @@ import { DriversModule } from '../drivers/drivers.module.js';
 import { HealingModule } from '../healing/healing.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { StorageModule } from '../storage/storage.module.js';
+import { ApplyModule } from '../apply/apply.module.js';
+import { NetworksModule } from '../networks/networks.module.js';
 import { FailoverOutlook } from './failover-outlook.js';
 import { ProtectionController, StartObstaclesController } from './protection.controller.js';
 import { ProtectionService } from './protection.service.js';
 import { StartObstacles } from './start-obstacles.js';
+import { AddressPlanner } from './setup/address-planner.js';
+import { CopyPlaces } from './setup/copy-places.js';
+import { CopyPlanner } from './setup/copy-planner.js';
+import { SetupPlanner } from './setup/setup-planner.js';
+import { ProtectionSetup } from './setup/setup.service.js';
 
 @Module({
-  imports: [BackupRepositoriesModule, DriversModule, HealingModule, InstancesModule, StorageModule],
+  imports: [ApplyModule, BackupRepositoriesModule, DriversModule, HealingModule, InstancesModule, NetworksModule, StorageModule],
   controllers: [ProtectionController, StartObstaclesController],
-  providers: [FailoverOutlook, ProtectionService, StartObstacles],
+  providers: [FailoverOutlook, ProtectionService, StartObstacles, AddressPlanner, CopyPlaces, CopyPlanner, ProtectionSetup, SetupPlanner],
   exports: [ProtectionService],
 })
 export class ProtectionModule {}

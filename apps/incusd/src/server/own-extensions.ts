@@ -51,6 +51,8 @@ export const OWN: readonly string[] = [
   'x_upgrade',
   // `/1.0/x-protection`: a dry run of failover and recovery for each instance, volume and bucket.
   'x_protection',
+  // `POST /1.0/x-protection` and its `x-plan`; `replication.interval` from 2s.
+  'x_protection_setup',
   // `/1.0/x-reboot`: rolling reboots.
   'x_cluster_reboot',
   // The member role `witness`, chosen by `member_config` of a join.

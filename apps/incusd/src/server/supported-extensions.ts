@@ -14,6 +14,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('wholeChanges', OF_WHOLE_CHANGES),
     ...unless('manageFirewalls', ['x_manage_firewalls']),
     ...unless('stacks', ['x_stacks']),
+    ...unless('protectionSetup', ['x_protection_setup']),
     ...unless('backupSets', ['x_backup_sets']),
   ]);
   return hidden.size === 0 ? LIST : LIST.filter((name) => !hidden.has(name));

@@ -118,7 +118,7 @@ function checkConfig(project: ProjectContents['project'], judged: Judged): void 
 }
 
 /** A failover moves an instance to its copy, so naming the place of a copy is targeting. A group that the project is limited to is not. */
-function replicationRefusal(restrictions: ConfigMap, entry: string): string | undefined {
+export function replicationRefusal(restrictions: ConfigMap, entry: string): string | undefined {
   const groups = allowedGroups(restrictions);
   if (entry.startsWith('@') && groups !== undefined)
     return groups.includes(entry.slice(1)) ? undefined : "Project isn't allowed to use this cluster group";

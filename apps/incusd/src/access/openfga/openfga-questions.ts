@@ -86,6 +86,8 @@ export function questionsFor({ method = 'GET', url = '' }: Pick<IncomingMessage,
   if (readsConfig && collection === 'profiles') questions.push('can_edit profile', 'can_create_instances project');
   // Below an instance, only a rebuild names other objects.
   if (reads || method === 'DELETE' || (collection === 'instances' && path.length > 2 && path[2] !== 'rebuild')) return questions;
+  // Its run sends further requests with these answers.
+  if (collection === 'x-protection') questions.push(...INSTANCE_FILES, 'can_view instance', 'can_view network', 'can_edit network');
   if (method === 'POST') questions.push(...listed(FOR_COPIES));
   if (collection === 'instances' || collection === 'profiles') questions.push('can_access_files storage_volume');
   const hasReferences = ['instances', 'profiles', 'networks'].includes(collection);

@@ -1,10 +1,10 @@
 import type { Protection, RestoreProtection } from '@incus/api/cluster/protection.js';
-import { command, group } from '../cli/command.js';
-import { boolFlag, columnsFlag, formatFlag } from '../cli/flags.js';
-import { type Column, parseColumns, rowsOf } from '../output/columns.js';
-import { ageText, localDate } from '../output/dates.js';
-import { byColumns } from '../output/natural-sort.js';
-import { checkListFormat, printListing } from '../output/render.js';
+import { command } from '../../cli/command.js';
+import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
+import { type Column, parseColumns, rowsOf } from '../../output/columns.js';
+import { ageText, localDate } from '../../output/dates.js';
+import { byColumns } from '../../output/natural-sort.js';
+import { checkListFormat, printListing } from '../../output/render.js';
 
 const newest = (times: readonly (string | null)[]): string => {
   const [time] = times.flatMap((one) => one ?? []).sort((a, b) => Date.parse(b) - Date.parse(a));
@@ -42,7 +42,7 @@ const COLUMNS: Readonly<Record<string, Column<Protection>>> = {
   },
 };
 
-const list = command({
+export const list = command({
   name: 'list',
   aliases: ['ls'],
   usage: '[<remote>:]',
@@ -82,5 +82,3 @@ Columns (-c):
     printListing(flags.format, { header, rows: rowsOf(columns, raw).sort(byColumns), raw, type: '[]Protection' });
   },
 });
-
-export const protection = group({ name: 'protection', short: 'Show how instances, volumes and buckets are protected', commands: [list] });

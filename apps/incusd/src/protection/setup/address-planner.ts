@@ -1,0 +1,141 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, Fault, invalid } from '@incus/base/fault.js';
+import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
+import { bareObject } from '@incus/api/server/apply.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findMeshById, listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
+import { listNetworkForwards, type NetworkForwardRecord } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
+import { formatIp, type IpAddress, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { planForward } from '@incus/drivers/network/firewall/forward-rules.js';
+import { type Lan, linkFor } from '@incus/drivers/network/floating/lan.js';
+import { type Caller, link } from '../../access/caller.js';
+import { mayRequest } from '../../apply/core/request-rights.js';
+import { loadNetwork } from '../../networks/core/network-access.js';
+import { LanOf } from '../../networks/listeners/lan.port.js';
+import { floats, ListenerChecks } from '../../networks/listeners/listener-checks.js';
+import { StoreOf } from '../../store.port.js';
+import { type Change, NOTHING, type Planned, type Requests } from './changes.js';
+
+/** The address of an instance on a mesh network. */
+interface Target {
+  readonly network: NetworkRecord;
+  readonly address: string;
+}
+
+/** Plans the forward that leads a floating address to an instance. */
+@Injectable()
+export class AddressPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ListenerChecks) private readonly checks: ListenerChecks,
+    @LanOf private readonly lan: Lan,
+  ) {}
+
+  /** A forward that has the address already gets the ports that it lacks. @throws Fault */
+  async add(caller: Caller, instance: InstanceRecord, listen: string, portTexts: readonly string[]): Promise<Planned> {
+    const ip = parsedAddress(listen);
+    const listenAddress = formatIp(ip);
+    const [target] = this.store.readNow((view) => targetsOf(view, caller, instance, ip));
+    if (target === undefined)
+      throw invalid(`Instance ${quote(instance.name)} has no IPv${ip.family} address on a mesh network, which a floating address needs`);
+    const { network } = target;
+    const stored = this.forwardOf(caller, network, listenAddress);
+    const added = portTexts.map((text) => portOf(text, target.address)).filter((port) => !stored?.ports.some((one) => isSame(one, port)));
+    if (added.length === 0) return NOTHING;
+    const taken = added.find((port) => stored?.ports.some((one) => portText(one) === portText(port)));
+    if (taken !== undefined) throw conflict(`Port ${portText(taken)} of ${listenAddress} is forwarded to a different target already`);
+    if (stored?.config['target_address'])
+      throw conflict(`All ports of ${listenAddress} are forwarded to ${stored.config['target_address']} already`);
+    const ports = [...(stored?.ports ?? []), ...added];
+    planForward(network.config, { listenAddress, config: {}, ports });
+    if (this.store.readNow((view) => listLoadBalancers(view, network.id)).some((one) => one.listenAddress === listenAddress))
+      throw conflict(`Cannot listen at ${quote(listenAddress)}: A load balancer has it`);
+    await this.checks.requireFree(network, listenAddress);
+    const forward = forwardRequests(caller, network, listenAddress);
+    const change: Change = {
+      text: `Forward ${added.map(portText).join(', ')} of ${listenAddress} to ${quote(instance.name)} (${target.address} on ${network.name})`,
+      make: stored === undefined ? forward.create({ ports }) : forward.setPorts(ports),
+      undo: stored === undefined ? forward.remove : forward.setPorts(stored.ports),
+    };
+    const isFloating = floats(network) && linkFor(this.lan.addresses(), listenAddress) !== undefined;
+    return { changes: [change], notes: isFloating ? [] : [`No server answers for ${listenAddress} on its LAN. Route it to the servers`] };
+  }
+
+  /** Ports that lead elsewhere stay. A forward without any is deleted. @throws Fault */
+  remove(caller: Caller, instances: readonly InstanceRecord[], listen: string): Planned {
+    const ip = parsedAddress(listen);
+    const listenAddress = formatIp(ip);
+    const targets = this.store.readNow((view) => instances.flatMap((instance) => targetsOf(view, caller, instance, ip)));
+    const isTheirs = (port: NetworkForwardPort): boolean => targets.some(({ address }) => address === canonicalValue(port.target_address));
+    for (const { network } of targets) {
+      const stored = this.forwardOf(caller, network, listenAddress);
+      if (!stored?.ports.some(isTheirs)) continue;
+      const { description, config, ports } = stored;
+      const kept = ports.filter((port) => !isTheirs(port));
+      const isUnused = kept.length === 0 && !config['target_address'];
+      const forward = forwardRequests(caller, network, listenAddress);
+      const change: Change = {
+        text: `Stop forwarding ${ports.filter(isTheirs).map(portText).join(', ')} of ${listenAddress}`,
+        make: isUnused ? forward.remove : forward.setPorts(kept),
+        undo: isUnused ? forward.create({ description, config, ports }) : forward.setPorts(ports),
+      };
+      return { changes: [change], notes: [] };
+    }
+    throw invalid(`No port of ${listenAddress} is forwarded to ${instances.map(({ name }) => quote(name)).join(' or ')}`);
+  }
+
+  /** @throws Fault `forbidden`, before the caller learns anything about the address */
+  private forwardOf(caller: Caller, { id, name }: NetworkRecord, address: string): NetworkForwardRecord | undefined {
+    return this.store.readNow((view) => {
+      if (!mayRequest(view, caller, 'PUT', { ...bareObject('network', name), project: caller.project }))
+        throw new Fault(
+          'forbidden',
+          `You may not change the forwards of network ${quote(name)}. Leave out the address, or ask an administrator`,
+        );
+      return listNetworkForwards(view, id).find(({ listenAddress }) => listenAddress === address);
+    });
+  }
+}
+
+function parsedAddress(text: string): IpAddress {
+  const address = parseIp(text);
+  if (address === undefined) throw invalid(`Invalid address ${quote(text)}: expected an IP address without a port or prefix`);
+  return address;
+}
+
+/** In the order of the NICs' names. */
+const targetsOf = (view: View, caller: Caller, { id }: InstanceRecord, { family }: IpAddress): Target[] =>
+  listPortsOfInstance(view, id).flatMap((port) => {
+    const address = port[`ipv${family}`];
+    const mesh = findMeshById(view, port.networkId);
+    return address === null || mesh === undefined ? [] : { network: loadNetwork(view, '', caller, mesh.name), address };
+  });
+
+function portOf(text: string, target_address: string): NetworkForwardPort {
+  const [, listen_port, target_port = '', protocol = 'tcp'] = /^([\d,-]+)(?::([\d,-]+))?(?:\/(tcp|udp))?$/.exec(text) ?? [];
+  if (listen_port === undefined) throw invalid(`Invalid port ${quote(text)}: expected a value such as 80, 443:8443 or 53/udp`);
+  return { description: '', protocol, listen_port, target_port, target_address };
+}
+
+const portText = ({ listen_port, protocol }: NetworkForwardPort): string => `${listen_port}/${protocol}`;
+
+const isSame = (a: NetworkForwardPort, b: NetworkForwardPort): boolean =>
+  portText(a) === portText(b) &&
+  canonicalValue(a.target_address) === canonicalValue(b.target_address) &&
+  (a.target_port || a.listen_port) === (b.target_port || b.listen_port);
+
+function forwardRequests({ project }: Caller, { name }: NetworkRecord, address: string) {
+  const url = link(project, 'networks', name, 'forwards', address);
+  return {
+    create: (content: object) => (requests: Requests) =>
+      requests.send('POST', link(project, 'networks', name, 'forwards'), { body: { ...content, listen_address: address } }),
+    setPorts: (ports: readonly NetworkForwardPort[]) => (requests: Requests) =>
+      requests.take({ type: 'edit', url, config: {}, fields: { ports } }),
+    remove: (requests: Requests) => requests.take({ type: 'send', method: 'DELETE', url }),
+  };
+}

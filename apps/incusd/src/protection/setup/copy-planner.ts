@@ -1,0 +1,130 @@
+import { addAbortListener } from 'node:events';
+import { Inject, Injectable } from '@nestjs/common';
+import { faultFrom, invalid, messageOf } from '@incus/base/fault.js';
+import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import { REPLICATION_INTERVAL, REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getProfile } from '@incus/db/repositories/projects/profiles.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { type Caller, link } from '../../access/caller.js';
+import { clock } from '../../clock.js';
+import { mayLeaveMember } from '../../evacuation/movable-instances.js';
+import { describeReplication, staysWithMember } from '../../replication/core/replication-status.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { StoreOf } from '../../store.port.js';
+import { type Change, formerValues, joined, keysText, NOTHING, type Planned } from './changes.js';
+import { CopyPlaces } from './copy-places.js';
+import { IntervalChoice } from './interval-choice.js';
+
+const namesOf = (nodes: readonly NodeRecord[]): string => nodes.map(({ name }) => quote(name)).join(', ');
+
+/** Plans the keys `replication.*` of instances, and their first copies. */
+@Injectable()
+export class CopyPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(CopyPlaces) private readonly places: CopyPlaces,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+  ) {}
+
+  /** @throws Fault that names the instance */
+  async add(caller: Caller, instances: readonly InstanceRecord[], post: ProtectionPost): Promise<Planned> {
+    const present = this.store.readNow((view) => replicatedInstances(view).map((one) => planReplication(view, one, isSharedPool)));
+    const intervals = new IntervalChoice(present, (pool) => this.mounts.usable(pool).driver.replicas?.streams !== undefined);
+    const parts: Planned[] = [];
+    for (const instance of instances) {
+      try {
+        parts.push(await this.addOne(caller, instance, post, intervals));
+      } catch (error) {
+        throw faultFrom(`Cannot protect instance ${quote(instance.name)}`, error);
+      }
+    }
+    return joined(parts);
+  }
+
+  /** @throws Fault `invalid` for an instance that would still fail over */
+  remove(instances: readonly InstanceRecord[]): Planned {
+    return this.store.readNow((view) => joined(instances.map((instance) => removeOne(view, instance))));
+  }
+
+  private async addOne(caller: Caller, instance: InstanceRecord, post: ProtectionPost, intervals: IntervalChoice): Promise<Planned> {
+    const { expandedConfig: config } = instance;
+    const name = quote(instance.name);
+    if (staysWithMember(instance)) throw invalid(`cluster.evacuate=${config['cluster.evacuate']} keeps it on its member. Unset that key`);
+    const plan = this.store.readNow((view) => planReplication(view, instance, isSharedPool));
+    if (plan.volumes.length === 0) {
+      if (!this.store.readNow((view) => mayLeaveMember(view, instance))) throw invalid('A local volume or device keeps it on its member');
+      return { changes: [], notes: [`Instance ${name} is on a shared pool, and needs no copy`] };
+    }
+    const { members, targets, best } = await this.places.of(caller, plan, post.members);
+    const chosen = post.interval || config[REPLICATION_INTERVAL];
+    const { interval, note } = chosen ? { interval: chosen, note: undefined } : intervals.take({ ...plan, targets });
+    const wanted = Object.entries({ [REPLICATION_MEMBERS]: members, [REPLICATION_INTERVAL]: interval });
+    const keys = Object.fromEntries(wanted.filter(([key, value]) => config[key] !== value));
+    const changes: Change[] = [];
+    if (Object.keys(keys).length > 0)
+      changes.push(
+        keysChange(`Keep a copy of ${name} on ${namesOf(targets)}, at most ${interval} old (${keysText(keys)})`, instance, keys),
+      );
+    if (!this.isCurrent(instance, best)) changes.push(this.sending(caller, instance, best));
+    const dropped = plan.targets.filter(({ id }) => !targets.some((target) => target.id === id));
+    const notes = note === undefined ? [] : [note];
+    if (dropped.length > 0) notes.push(`The copy of ${name} on ${namesOf(dropped)} is deleted at once`);
+    return { changes, notes };
+  }
+
+  private sending(caller: Caller, instance: InstanceRecord, best: NodeRecord): Change {
+    return {
+      text: `Copy ${quote(instance.name)} now`,
+      make: async (requests, signal) => {
+        try {
+          await unlessAborted(signal, requests.send('POST', link(instance.project, 'x-replication', instance.name, 'sync')));
+        } catch (error) {
+          // One copy protects it. A further server may be away.
+          if (signal.aborted || !this.isCurrent(instance, best)) throw error;
+          caller.warn?.(messageOf(error));
+        }
+      },
+    };
+  }
+
+  private isCurrent({ project, name }: InstanceRecord, target: NodeRecord): boolean {
+    const { copies } = this.store.readNow((view) => describeReplication(view, getInstance(view, project, name), clock.nowMs()));
+    return copies.some(({ member, status }) => member === target.name && status === 'current');
+  }
+}
+
+/** A first copy can take hours, and its operation cannot be cancelled. */
+const unlessAborted = (signal: AbortSignal, work: Promise<void>): Promise<void> =>
+  new Promise((resolve, reject) => {
+    const listener = addAbortListener(signal, () => reject(signal.reason as Error));
+    void work.then(resolve, reject).finally(() => listener[Symbol.dispose]());
+  });
+
+function removeOne(view: View, instance: InstanceRecord): Planned {
+  const name = quote(instance.name);
+  if (planReplication(view, instance, isSharedPool).volumes.length === 0 && mayLeaveMember(view, instance))
+    throw invalid(`Instance ${name} fails over because it is on a shared pool. Set cluster.evacuate=stop to keep it on its member`);
+  const owner = effectiveProject(view, instance.project, 'profiles');
+  const profile = instance.profiles.find((one) => getProfile(view, owner, one).config[REPLICATION_MEMBERS]);
+  if (profile !== undefined)
+    throw invalid(`Instance ${name} is replicated by profile ${quote(profile)}. Unset ${REPLICATION_MEMBERS} there`);
+  if (!instance.config[REPLICATION_MEMBERS]) return NOTHING;
+  const text = `Delete the copies of ${name} (unset ${REPLICATION_MEMBERS} and ${REPLICATION_INTERVAL})`;
+  return { changes: [keysChange(text, instance, { [REPLICATION_MEMBERS]: '', [REPLICATION_INTERVAL]: '' })], notes: [] };
+}
+
+function keysChange(text: string, { project, name, config }: InstanceRecord, keys: ConfigMap): Change {
+  const url = link(project, 'instances', name);
+  return {
+    text,
+    make: (requests) => requests.take({ type: 'edit', url, config: keys, fields: {} }),
+    undo: (requests) => requests.take({ type: 'edit', url, config: formerValues(keys, config), fields: {} }),
+  };
+}

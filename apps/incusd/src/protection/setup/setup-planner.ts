@@ -1,0 +1,113 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
+import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import { replicationIntervalError, replicationMembersError } from '@incus/api/instances/replication-config.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { checkInstanceName } from '@incus/api/values/names.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import { type Caller, link } from '../../access/caller.js';
+import { demandRequest } from '../../apply/core/request-rights.js';
+import { keepsQuorumWithout } from '../../member/fault-tolerance.js';
+import { type Peers, PeersOf } from '../../member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../store.port.js';
+import { AddressPlanner } from './address-planner.js';
+import { joined, NOTHING, type Planned } from './changes.js';
+import { CopyPlanner } from './copy-planner.js';
+import { planHealing, planWithoutHealing } from './healing-plan.js';
+
+const LIST_MAX = 100;
+
+export interface SetupPlan extends Planned {
+  readonly instances: readonly InstanceRecord[];
+}
+
+/** Says what `incus protection enable` and `disable` change, or why they cannot. It changes nothing (decision 96). */
+@Injectable()
+export class SetupPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+    @Inject(CopyPlanner) private readonly copies: CopyPlanner,
+    @Inject(AddressPlanner) private readonly addresses: AddressPlanner,
+  ) {}
+
+  /** @throws Fault */
+  async plan(caller: Caller, post: ProtectionPost): Promise<SetupPlan> {
+    const problem = problemOf(post);
+    if (problem !== undefined) throw invalid(problem);
+    this.peers.gate.require('protectionSetup', `${post.action} protection`);
+    const instances = await this.store.read((view) => [...new Set(post.instances)].map((name) => editable(view, caller, name)));
+    for (const instance of instances) this.requireMemberUp(instance);
+    const parts = post.action === 'enable' ? await this.enable(caller, instances, post) : this.disable(caller, instances, post);
+    return { ...joined(parts), instances };
+  }
+
+  /** What is quick and may fail comes first, and what concerns the whole cluster last. */
+  private async enable(caller: Caller, instances: readonly InstanceRecord[], post: ProtectionPost): Promise<Planned[]> {
+    if (!this.thisMember.isClustered) throw invalid('This server is not in a cluster. A failover needs two servers and a third member');
+    for (const instance of instances) this.requireQuorumWithout(instance);
+    const healing = this.store.readNow((view) => planHealing(view, caller, instances));
+    const copies = await this.copies.add(caller, instances, post);
+    const [first] = instances;
+    const address =
+      first === undefined || post.address === '' ? NOTHING : await this.addresses.add(caller, first, post.address, post.ports);
+    return [address, copies, healing, { changes: [], notes: this.store.readNow((view) => bridgeNotes(view, caller, instances)) }];
+  }
+
+  private disable(caller: Caller, instances: readonly InstanceRecord[], { address }: ProtectionPost): Planned[] {
+    return [
+      address === '' ? NOTHING : this.addresses.remove(caller, instances, address),
+      this.copies.remove(instances),
+      this.store.readNow((view) => planWithoutHealing(view, caller, instances)),
+    ];
+  }
+
+  private requireMemberUp({ name, nodeId, location }: InstanceRecord): void {
+    if (this.peers.others().some((node) => node.id === nodeId && !this.peers.isUp(node)))
+      throw conflict(`Instance ${quote(name)} is on member ${quote(location)}, which does not answer`);
+  }
+
+  private requireQuorumWithout({ name, nodeId, location }: InstanceRecord): void {
+    if (keepsQuorumWithout(this.store.log.status(), nodesNow(this.store), [nodeId])) return;
+    const away = this.peers.others().flatMap((node) => (this.peers.isUp(node) ? [] : quote(node.name)));
+    const remedy = away.length === 0 ? 'It needs three voting members, of which one can be a witness' : `Bring back ${away.join(', ')}`;
+    throw conflict(`Cannot protect instance ${quote(name)}: The cluster would have no quorum without ${quote(location)}. ${remedy}`);
+  }
+}
+
+function problemOf({ action, instances, members, interval, address, ports }: ProtectionPost): string | undefined {
+  if (action !== 'enable' && action !== 'disable') return `Invalid action ${quote(action)}: expected enable or disable`;
+  if (instances.length === 0 || instances.length > LIST_MAX) return `Name from 1 to ${LIST_MAX} instances`;
+  if (action === 'disable')
+    return members || interval || ports.length > 0 ? 'Members, an interval and ports need the action enable' : undefined;
+  if (address === '' && ports.length > 0) return 'A port needs an address';
+  if (address !== '' && (ports.length === 0 || ports.length > LIST_MAX)) return `An address needs from 1 to ${LIST_MAX} ports`;
+  return replicationMembersError(members) ?? replicationIntervalError(interval);
+}
+
+function editable(view: View, caller: Caller, name: string): InstanceRecord {
+  try {
+    checkInstanceName(name);
+    demandRequest(view, { ...caller, allProjects: false }, 'PUT', link(caller.project, 'instances', name));
+    return getInstance(view, caller.project, name);
+  } catch (error) {
+    throw faultFrom(`Cannot change instance ${quote(name)}`, error);
+  }
+}
+
+function bridgeNotes(view: View, caller: Caller, instances: readonly InstanceRecord[]): string[] {
+  const used = new Set(instances.flatMap(({ expandedDevices }) => Object.values(expandedDevices).map((device) => device['network'])));
+  return listNetworks(view, '', effectiveProject(view, caller.project, 'networks'))
+    .filter((network) => used.has(network.name) && capabilitiesOf(network).routedBy === 'host' && !capabilitiesOf(network).portsInDatabase)
+    .map(
+      ({ name }) =>
+        `Each server has its own bridge ${quote(name)}, so addresses on it do not follow a failover. Those on a mesh network do`,
+    );
+}

@@ -1,0 +1,57 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { ProtectionPlan, ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { may } from '../../access/authorizer.js';
+import type { Caller } from '../../access/caller.js';
+import { SERVER } from '../../access/entitlements.js';
+import { type Run, SetRuns } from '../../apply/run/set-runs.js';
+import { clock } from '../../clock.js';
+import type { Operation } from '../../operations/operation.js';
+import { FailoverOutlook } from '../failover-outlook.js';
+import { type Change, makeAll } from './changes.js';
+import { SetupPlanner } from './setup-planner.js';
+
+/** Members take their leases a moment after healing is turned on. */
+const PROOF_MS = 30_000;
+const LOOK_MS = 500;
+
+/** `POST /1.0/x-protection` and its plan. */
+@Injectable()
+export class ProtectionSetup {
+  constructor(
+    @Inject(SetupPlanner) private readonly planner: SetupPlanner,
+    @Inject(SetRuns) private readonly runs: SetRuns,
+    @Inject(FailoverOutlook) private readonly outlook: FailoverOutlook,
+  ) {}
+
+  async plan(caller: Caller, post: ProtectionPost): Promise<ProtectionPlan> {
+    const { changes, notes } = await this.planner.plan(caller, post);
+    return { changes: changes.map(({ text }) => text), notes };
+  }
+
+  async begin(caller: Caller, post: ProtectionPost): Promise<Operation> {
+    const { changes, instances } = await this.planner.plan(caller, post);
+    const enables = post.action === 'enable';
+    return this.runs.begin(caller, { description: enables ? 'Enabling protection' : 'Disabling protection' }, (run) => {
+      const proof: Change = { text: 'Check the failover', make: () => this.untilAutomatic(run, instances) };
+      return makeAll(enables ? [...changes, proof] : changes, run.finalSteps, run.caller.signal, run.progress);
+    });
+  }
+
+  /** Success means what `incus protection list` calls automatic. */
+  private async untilAutomatic({ caller, note }: Run, instances: readonly InstanceRecord[]): Promise<void> {
+    for (const deadlineMs = performance.now() + PROOF_MS; ; await clock.sleep(LOOK_MS, caller.signal)) {
+      const outlook = await this.outlook.all(may(caller, 'can_edit', SERVER));
+      const found = instances.map(({ id, name }) => ({ name, ...outlook.get(id) }));
+      const lacking = found.find(({ status }) => status !== 'automatic');
+      if (lacking === undefined) {
+        for (const { name, member = '', reason } of found)
+          note(`Instance ${quote(name)} fails over to ${quote(member)}${reason ? `. ${reason}` : ''}`);
+        return;
+      }
+      if (performance.now() >= deadlineMs)
+        throw new Error(`Instance ${quote(lacking.name)} would not fail over: ${lacking.reason ?? 'It is no longer replicated'}`);
+    }
+  }
+}

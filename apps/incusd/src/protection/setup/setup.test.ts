@@ -1,0 +1,83 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { ProtectionPlan } from '@incus/api/cluster/protection-setup.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { NetworkForward } from '@incus/api/networks/network-forward.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { daemonIn } from '../../backup-repositories/restoring/scratch-instances.js';
+import { AddressPlanner } from './address-planner.js';
+import { planHealing } from './healing-plan.js';
+
+const URL = '/1.0/x-protection';
+const FORWARDS = '/1.0/networks/net0/forwards';
+const ADDRESS = '198.51.100.1';
+const REPLICATED = { 'replication.members': '@default', 'replication.interval': '3s' };
+let slice: DaemonSlice;
+
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+  await slice.ok('POST', '/1.0/networks', {
+    name: 'net0',
+    type: 'mesh',
+    config: { 'ipv4.address': '10.77.0.1/24', 'ipv6.address': 'none' },
+  });
+  await slice.becomeMember();
+  await slice.ok('POST', '/1.0/profiles', { name: 'copied', config: REPLICATED });
+  const instances = [
+    { name: 'web', config: REPLICATED, devices: { eth0: { type: 'nic', network: 'net0', 'ipv4.address': '10.77.0.10' } } },
+    { name: 'db', profiles: ['default', 'copied'] },
+  ];
+  for (const one of instances)
+    expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { ...one, source: { type: 'none' } }))).toBe('');
+  const ports = [
+    { protocol: 'tcp', listen_port: '80', target_address: '10.77.0.10' },
+    { protocol: 'tcp', listen_port: '25', target_address: '10.77.0.11' },
+  ];
+  await slice.ok('POST', FORWARDS, { listen_address: ADDRESS, ports });
+});
+afterAll(() => slice.dispose());
+
+const stored = (name: string) => slice.store.readNow((view) => getInstance(view, 'default', name));
+
+test.each([
+  [{ action: 'on' }, 'Invalid action'],
+  [{ instances: [] }, 'Name from 1 to 100 instances'],
+  [{ instances: ['web', 'gone'] }, 'Cannot change instance "gone"'],
+  [{ interval: '1s' }, 'from 2s to 24h'],
+  [{ address: ADDRESS }, 'An address needs'],
+  [{}, 'It needs three voting members'],
+  [{ action: 'disable', instances: ['web', 'db'] }, 'replicated by profile "copied"'],
+  [{ action: 'disable', address: '198.51.100.2' }, 'No port of 198.51.100.2'],
+])('%j is refused, also as a plan', async (post, reason) => {
+  for (const url of [URL, `${URL}/x-plan`])
+    expect((await slice.ask('POST', url, { action: 'enable', instances: ['web'], ...post })).error).toContain(reason);
+  expect(stored('web').config).toMatchObject(REPLICATED);
+});
+
+test('a forward gets only the ports that it lacks, and none of a different target', async () => {
+  const add = (name: string, ...ports: string[]) => slice.get(AddressPlanner).add(daemonIn('default'), stored(name), ADDRESS, ports);
+  expect((await add('web', '80')).changes).toEqual([]);
+  expect((await add('web', '80', '53/udp')).changes).toMatchObject([
+    { text: `Forward 53/udp of ${ADDRESS} to "web" (10.77.0.10 on net0)` },
+  ]);
+  await expect(add('web', '25')).rejects.toThrow('a different target');
+  await expect(add('web', 'http')).rejects.toThrow('Invalid port');
+  await expect(add('db', '81')).rejects.toThrow('no IPv4 address on a mesh network');
+});
+
+test('the plan keeps a chosen threshold, and counts the other instances that healing concerns', async () => {
+  await slice.ok('PATCH', '/1.0', { config: { 'cluster.offline_threshold': '40' } });
+  expect(slice.store.readNow((view) => planHealing(view, daemonIn('default'), [stored('web')]))).toMatchObject({
+    changes: [{ text: 'Turn on healing for the whole cluster (cluster.healing_threshold=15)' }],
+    notes: [expect.stringContaining('1 now')],
+  });
+});
+
+test('disabling removes the keys and the ports of the instance, and can be repeated', async () => {
+  const post = { action: 'disable', instances: ['web'] };
+  expect(await slice.outcome(await slice.ask('POST', URL, { ...post, address: ADDRESS }))).toBe('');
+  expect(Object.keys((await slice.ok<Instance>('GET', '/1.0/instances/web')).config).join()).not.toContain('replication');
+  expect((await slice.ok<NetworkForward>('GET', `${FORWARDS}/${ADDRESS}`)).ports).toMatchObject([{ listen_port: '25' }]);
+  expect((await slice.ok<ProtectionPlan>('POST', `${URL}/x-plan`, post)).changes).toEqual([]);
+});

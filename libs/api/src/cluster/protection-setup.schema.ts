@@ -1,0 +1,13 @@
+import { onlyFields, type Shape, struct, text, texts } from '../values/go-json.schema.js';
+import type { ProtectionPost } from './protection-setup.js';
+
+const fields = {
+  action: text,
+  instances: texts,
+  members: text,
+  interval: text,
+  address: text,
+  ports: texts,
+} satisfies Shape<ProtectionPost>;
+
+export const ProtectionPostSchema = onlyFields(Object.keys(fields), struct<ProtectionPost>(fields));

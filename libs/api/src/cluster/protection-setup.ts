@@ -1,0 +1,22 @@
+/** `POST /1.0/x-protection` sets instances up for a failover, or ends that. `POST /1.0/x-protection/x-plan` says what it would change. */
+
+export const PROTECTION_SETUP_EXTENSION = 'x_protection_setup';
+
+export interface ProtectionPost {
+  /** `enable` or `disable`. */
+  readonly action: string;
+  readonly instances: readonly string[];
+  /** For `replication.members` and `replication.interval`. Empty: what an instance has stays, and the server chooses the rest. */
+  readonly members: string;
+  readonly interval: string;
+  /** A floating address. With `enable` it leads to the first instance. With `disable` it no longer leads to any of them. */
+  readonly address: string;
+  /** Of that address, each as `PORT[:TARGET_PORT][/udp]`. */
+  readonly ports: readonly string[];
+}
+
+export interface ProtectionPlan {
+  /** One sentence for each, in their order. Empty: there is nothing to do. */
+  readonly changes: readonly string[];
+  readonly notes: readonly string[];
+}
