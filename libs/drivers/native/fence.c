@@ -39,6 +39,7 @@
 #define SUSPENDED_NS (500 * NS_PER_MS)
 /* Well within ENDING_MS of terms.ts. */
 #define MARK_PATIENCE_MS 500
+#define LOCK_TRIES 20
 
 static void record(const struct job *job)
 {
@@ -173,8 +174,11 @@ static bool take_place(const char *run_dir)
 	fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
 	if (fd < 0)
 		fail("fence: %s", path);
-	if (flock(fd, LOCK_EX | LOCK_NB) < 0)
-		return false;
+	/* The last thread of a killed fence may still hold the lock. */
+	for (int tries = 0; flock(fd, LOCK_EX | LOCK_NB) < 0; usleep(LOOK_EVERY_NS / 1000)) {
+		if (++tries == LOCK_TRIES)
+			return false;
+	}
 	if (ftruncate(fd, 0) < 0 || dprintf(fd, "%d %llu\n", getpid(), task_start_time(getpid())) < 0)
 		fail("fence: %s", path);
 	return true;

@@ -2,10 +2,11 @@ import { Fault } from '@incus/base/fault.js';
 import { failOver, handOverCopy } from '@incus/db/repositories/replication/failovers.repository.js';
 import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instances/instance-moves.repository.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import { findFence, liftFence, putFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { findFence, liftFence, putTentativeFence, withdrawFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { changeReplica, commitCopy, findReplica, NO_COPY } from '@incus/db/repositories/replication/replicas.repository.js';
 import { copiedPart } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
+import { hasStayed } from '../../../apps/incusd/src/healing/has-stayed.js';
 import { planOn } from '../../../apps/incusd/src/replication/core/own-plan.js';
 import { AT, KEY } from '../../fixtures/replicated-rows.js';
 import type { Seeded } from '../seeded.js';
@@ -23,8 +24,12 @@ export interface FailoverWorld {
   readonly waitMs: number;
   /** Whether a start is refused when the epoch has changed since it began. */
   readonly checksEpoch: boolean;
+  /** Whether a frozen guest is killed before the lease returns, if its instance was taken. */
+  readonly killsTaken: boolean;
+  /** Whether only a fence that nobody has used is withdrawn for a deputy. */
+  readonly keepsUsedFence: boolean;
   isOver: boolean;
-  readonly counts: { starts: number; failovers: number; moves: number };
+  readonly counts: { starts: number; failovers: number; moves: number; resumes: number; deputyRenewals: number };
   readonly violations: string[];
 }
 
@@ -34,9 +39,15 @@ export class SimServer {
   /** The daemon does nothing before this time. Its guest and its fence are not affected. */
   frozenUntilMs = 0;
   private slowStartUntilMs = 0;
+  /** Its deputy reaches nobody. */
+  isCutOff = false;
   private leaseUntilMs = 0;
+  /** Changes whenever the daemon writes the lease. Undefined: the deputy has no orders. */
+  private deputyOrders: number | undefined;
   private epoch = '';
   private hasGuest = false;
+  /** The number of starts in the world when the guest started. */
+  private startedAs = 0;
   /** The token of a move away, as the intent in `local.db` has it. */
   private departure: string | undefined;
   private names = 0;
@@ -47,9 +58,9 @@ export class SimServer {
     readonly nodeId: number,
   ) {}
 
-  /** The fence ends the guest with the lease. */
+  /** Without the lease, the fence keeps the guest frozen. */
   get isRunning(): boolean {
-    return (this.hasGuest &&= this.world.time.nowMs < this.leaseUntilMs);
+    return this.hasGuest && this.world.time.nowMs < this.leaseUntilMs;
   }
 
   /** The guest ends, and the preparation of its next start takes so long. */
@@ -64,18 +75,25 @@ export class SimServer {
       this.repeat(150, (store) => this.receiveCopy(store)),
       this.repeat(150, (store) => this.settleRole(store)),
       this.repeat(1500, (store) => this.heal(store)),
+      this.deputize(),
     ]);
   }
 
   private async repeat(pauseMs: number, step: (store: Store) => Promise<unknown>): Promise<void> {
     while (!this.world.isOver) {
       await this.pause(pauseMs);
-      const { life } = this.member;
-      if (life === undefined) continue;
-      await step(life.store).catch((error: unknown) => {
-        if (!(error instanceof Fault) && !life.hasCrashed) this.world.violations.push(`unexpected error: ${String(error)}`);
-      });
+      await this.attempt(step);
     }
+  }
+
+  /** @returns Undefined if the daemon is dead, or the step has failed. */
+  private async attempt<T>(step: (store: Store) => Promise<T>): Promise<T | undefined> {
+    const { life } = this.member;
+    if (life === undefined) return undefined;
+    return step(life.store).catch((error: unknown) => {
+      if (!(error instanceof Fault) && !life.hasCrashed) this.world.violations.push(`unexpected error: ${String(error)}`);
+      return undefined;
+    });
   }
 
   private async pause(upToMs: number): Promise<void> {
@@ -89,19 +107,60 @@ export class SimServer {
     const fence = await store.read((view) => findFence(view, this.nodeId));
     await this.pause(5);
     if (fence !== undefined) {
+      this.deputyOrders = undefined;
       await store.transaction(async (tx) => liftFence(tx, this.nodeId, fence.token));
       this.epoch = fence.token;
       return;
     }
-    this.hasGuest = this.isRunning;
-    this.leaseUntilMs = askedAtMs + this.world.leaseMs;
+    if (!this.isRunning) this.killIfTaken(store);
+    this.deputyOrders = askedAtMs;
+    this.setLease(askedAtMs + this.world.leaseMs);
+  }
+
+  private killIfTaken(store: Store): void {
+    if (this.world.killsTaken) this.hasGuest &&= store.readNow((view) => hasStayed(view, this.world.instanceId, this.nodeId));
+  }
+
+  private setLease(untilMs: number): void {
+    const { time, counts, violations } = this.world;
+    const wasRunning = this.isRunning;
+    this.leaseUntilMs = untilMs;
+    if (wasRunning || !this.isRunning) return;
+    counts.resumes++;
+    if (this.other.isRunning) violations.push(`two are running at ${time.nowMs} ms`);
+    else if (counts.starts !== this.startedAs) violations.push(`two are running in turns at ${time.nowMs} ms`);
+  }
+
+  /** Runs beside the daemon, also while that is dead or frozen, and asks the other server. */
+  private async deputize(): Promise<void> {
+    const { time, random, leaseMs, counts } = this.world;
+    while (!this.world.isOver) {
+      await time.sleep(random.between(100, 600));
+      const orders = this.deputyOrders;
+      const askedAtMs = time.nowMs;
+      if (orders === undefined || this.isCutOff || askedAtMs - orders < leaseMs / 4) continue;
+      const isConfirmed = await this.other.attempt((store) => this.other.confirmLease(store));
+      await time.sleep(random.pick([1, 1, 1, 2 * leaseMs]));
+      if (isConfirmed !== true || orders !== this.deputyOrders) continue;
+      counts.deputyRenewals++;
+      this.setLease(Math.max(this.leaseUntilMs, askedAtMs + leaseMs));
+    }
+  }
+
+  private async confirmLease(store: Store): Promise<boolean> {
+    const { nodeId } = this.other;
+    const fence = await store.read((view) => findFence(view, nodeId));
+    await this.pause(5);
+    if (fence !== undefined)
+      await store.transaction(async (tx) => (this.world.keepsUsedFence ? withdrawFence(tx, nodeId) : liftFence(tx, nodeId, fence.token)));
+    return store.readNow((view) => findFence(view, nodeId)) === undefined;
   }
 
   private async start(store: Store): Promise<void> {
     const { instanceId, time, checksEpoch } = this.world;
     await this.settleMove(store);
     const { epoch } = this;
-    if (this.isRunning) return;
+    if (this.hasGuest) return;
     const isOurs = await store.read(
       (view) => findInstanceById(view, instanceId)?.nodeId === this.nodeId && findReplica(view, instanceId, this.nodeId)?.state === 'copy',
     );
@@ -110,7 +169,7 @@ export class SimServer {
     if (!isOurs || time.nowMs >= this.leaseUntilMs || (checksEpoch && epoch !== this.epoch)) return;
     if (this.other.isRunning) this.world.violations.push(`two are running at ${time.nowMs} ms`);
     this.hasGuest = true;
-    this.world.counts.starts++;
+    this.startedAs = ++this.world.counts.starts;
   }
 
   /** @returns The mark of the new copy. */
@@ -127,6 +186,8 @@ export class SimServer {
   private async settleRole(store: Store): Promise<void> {
     const row = await store.read((view) => findReplica(view, this.world.instanceId, this.nodeId));
     if (row === undefined || row.state === 'copy') return;
+    // Its volumes are about to become a copy.
+    this.killIfTaken(store);
     await store.transaction(async (tx) => changeReplica(tx, row, { ...(row.state === 'promoting' ? NO_COPY : {}), state: 'copy' }));
   }
 
@@ -135,7 +196,7 @@ export class SimServer {
     const { instanceId, time, waitMs } = this.world;
     const fresh = { nodeId: this.other.nodeId, token: this.newName(), fencedAt: AT };
     const fence = await store.transaction(async (tx) => {
-      if (findFence(tx, fresh.nodeId) === undefined) putFence(tx, fresh);
+      if (findFence(tx, fresh.nodeId) === undefined) putTentativeFence(tx, fresh);
       return findFence(tx, fresh.nodeId) ?? fresh;
     });
     await time.sleep(waitMs);

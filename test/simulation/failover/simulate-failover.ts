@@ -11,7 +11,7 @@ const LEASE_MS = leaseMsOf(2000);
 const FAULTS = 6;
 const LIMIT_MS = 600_000;
 
-export type Mistakes = Partial<Pick<FailoverWorld, 'waitMs' | 'checksEpoch'>>;
+export type Mistakes = Partial<Pick<FailoverWorld, 'waitMs' | 'checksEpoch' | 'killsTaken' | 'keepsUsedFence'>>;
 
 /** Two servers and a witness on the real store, in virtual time, with one replicated instance that each server tries to run. */
 export async function simulateFailover(seed: number, mistakes: Mistakes = {}): Promise<Pick<FailoverWorld, 'counts' | 'violations'>> {
@@ -37,8 +37,9 @@ async function story(cluster: StoreCluster, time: VirtualTime, random: Seeded, m
     return rows;
   });
   const world: FailoverWorld = {
-    ...{ time, random, instanceId: id, leaseMs: LEASE_MS, waitMs: fencedByMs(LEASE_MS), checksEpoch: true, ...mistakes },
-    ...{ isOver: false, counts: { starts: 0, failovers: 0, moves: 0 }, violations: [] },
+    ...{ time, random, instanceId: id, leaseMs: LEASE_MS, waitMs: fencedByMs(LEASE_MS) },
+    ...{ checksEpoch: true, killsTaken: true, keepsUsedFence: true, ...mistakes },
+    ...{ isOver: false, counts: { starts: 0, failovers: 0, moves: 0, resumes: 0, deputyRenewals: 0 }, violations: [] },
   };
   const [one, two] = [new SimServer(world, first, a), new SimServer(world, second, b)];
   [one.other, two.other] = [two, one];
@@ -50,7 +51,10 @@ async function story(cluster: StoreCluster, time: VirtualTime, random: Seeded, m
     // A start that begins before the fault and ends after it.
     if (random.chance(0.5)) server.restartSlowly(forMs + 1000);
     await time.sleep(300);
-    await disturb(cluster, time, server, forMs, random.below(4));
+    // The deputy gets through all the time, never, or only towards the end.
+    server.isCutOff = true;
+    const reconnected = time.sleep(random.pick([0, forMs, forMs, forMs * 0.8])).then(() => (server.isCutOff = false));
+    await Promise.all([disturb(cluster, time, server, forMs, random.below(4)), reconnected]);
   }
   cluster.disturbProposals(0);
   world.isOver = true;

@@ -1,7 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import type { Store } from '@incus/db/store/store.js';
 import { takeFenceActions } from '@incus/drivers/instance/lease/fence-journal.js';
 import { GuestMarks } from '@incus/drivers/instance/lease/guest-marks.js';
 import { readLease } from '@incus/drivers/instance/lease/lease-file.js';
@@ -13,14 +11,9 @@ import { rounds } from '../member/rounds.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { FenceReports } from './fence-reports.js';
+import { hasStayed } from './has-stayed.js';
 
 const ROUND_MS = 250;
-
-/** Whether a frozen guest may go on: its instance has not left the member, not even for a time. */
-export function hasStayed(view: View, id: number, nodeId: number): boolean {
-  const state = findReplica(view, id, nodeId)?.state;
-  return findInstanceById(view, id)?.nodeId === nodeId && state !== 'diverged' && state !== 'promoting';
-}
 
 /** Follows what the fence does to the guests of this member. */
 @Injectable()

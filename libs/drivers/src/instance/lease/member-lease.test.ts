@@ -3,9 +3,15 @@ import { closeSync, constants, existsSync, mkdtempSync, openSync, readFileSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execFileSync } from 'node:child_process';
+import { invariant } from '@incus/base/invariant.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { StandIns } from '../fake/stand-ins.js';
+import { processIn, textOf } from '../../../../../test/fixtures/fence.js';
+import { startDetached } from '../../host/kernel/detached.js';
 import { MemberLease, requireLease } from './member-lease.js';
+import { type FenceAction, takeFenceActions } from './fence-journal.js';
+import { GuestMarks } from './guest-marks.js';
+import { writeExtension } from './lease-file.js';
 
 /** Tests the fence program, with plain processes instead of containers. */
 
@@ -44,12 +50,67 @@ test('leased instances are killed when the lease expires, and other instances ke
   await lease.guard();
   for (const key of ['c1', 'c2', 'local']) await instances.start(key, 'e1');
   rmSync(join(runDir, 'local/leased'));
-  expect(lease.current).toEqual({ state: 'held', epoch: 'e1' });
+  expect(lease.current).toMatchObject({ state: 'held', epoch: 'e1' });
 
   lease.extend(inMs(0), 'e1');
   await until(() => ended.length === 2, WAIT_MS, 'both to end');
   expect(ended.toSorted()).toEqual(['c1: fenced', 'c2: fenced']);
   expect(await instances.find('local')).toBe(true);
+});
+
+const isFrozen = (key: string): boolean => /^State:\s+T/m.test(textOf(`/proc/${processIn(join(runDir, key, 'init'))?.pid}/status`));
+
+async function startFrozen(...keys: string[]): Promise<void> {
+  lease.extend(inMs(60_000), 'e1');
+  await lease.guard();
+  for (const key of keys) {
+    await instances.start(key, 'e1');
+    new GuestMarks(runDir, key).setFreezable(1, { isFrozen: false });
+  }
+  lease.extend(inMs(0), 'e1');
+  await until(() => keys.every(isFrozen), WAIT_MS, 'the freeze');
+}
+
+test('a frozen guest goes on with the lease unless it was taken, and the journal has both', async () => {
+  await startFrozen('c1', 'c2');
+  expect(takeFenceActions(runDir)).toEqual([]);
+  await new GuestMarks(runDir, 'c2').condemn();
+  lease.extend(inMs(60_000), 'e2');
+  const actions: FenceAction[] = [];
+  await until(() => actions.push(...takeFenceActions(runDir)) > 0 && ended.length > 0 && !isFrozen('c1'), WAIT_MS, 'the thaw');
+  expect(actions.map(({ key, outcome }) => `${key} ${outcome}`).sort()).toEqual(['c1 resumed', 'c2 killed']);
+  expect(ended).toEqual(['c2: fenced']);
+});
+
+test('a new fence thaws what a killed one has left frozen', async () => {
+  await startFrozen('c1');
+  process.kill(Number.parseInt(textOf(join(runDir, 'fence')), 10), 'SIGKILL');
+  await until(() => !guardRuns(), WAIT_MS, 'the fence to end');
+  lease.extend(inMs(60_000), 'e1');
+  await lease.guard();
+  await until(() => !isFrozen('c1'), WAIT_MS, 'the thaw');
+  expect(await instances.find('c1')).toBe(true);
+});
+
+test("a deputy's extension counts only until the daemon writes the lease", async () => {
+  await startFrozen('c1');
+  const expired = lease.current;
+  invariant(expired !== undefined, 'there is a lease');
+  writeExtension(runDir, expired, inMs(600_000));
+  await until(() => !isFrozen('c1'), WAIT_MS, 'the thaw');
+  expect(lease.current?.state).toBe('held');
+  lease.extend(inMs(0), 'e1');
+  await until(() => isFrozen('c1'), WAIT_MS, 'the second freeze');
+  expect(lease.current?.state).toBe('expired');
+});
+
+test('the fence of an older release is replaced', async () => {
+  lease.extend(inMs(60_000), 'e1');
+  const { exited } = await startDetached([SIDECAR, 'fence', runDir], join(runDir, 'fence.log'));
+  await until(guardRuns, WAIT_MS, 'the older fence');
+  await lease.guard();
+  expect(await exited).toBe('signal: SIGKILL');
+  expect(guardRuns()).toBe(true);
 });
 
 test('an instance that appears after the lease has expired is killed, too', async () => {
@@ -71,7 +132,7 @@ test('a start is refused without a lease, or if the epoch has changed since it b
 
 test('a lease from before a reboot of the host is invalid', () => {
   writeFileSync(join(runDir, 'lease'), `${inMs(60_000)} 00000000-0000-0000-0000-000000000000 e1\n`);
-  expect(lease.current).toEqual({ state: 'expired', epoch: 'e1' });
+  expect(lease.current).toMatchObject({ state: 'expired', epoch: 'e1' });
 });
 
 test('repeated calls start only one fence process', async () => {
