@@ -9,8 +9,9 @@ export function decodeJoinToken(text: string): ClusterMemberJoinToken | string {
   let token: Partial<ClusterMemberJoinToken>;
   try {
     token = JSON.parse(Buffer.from(bareToken(text), 'base64').toString()) as Partial<ClusterMemberJoinToken>;
-  } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+  } catch {
+    // The parser's message would quote random bytes, or a part of the secret.
+    return 'It is incomplete, or not from "incus cluster add"';
   }
   if (!token.server_name) return 'No server name in join token';
   if (!token.addresses || token.addresses.length === 0) return 'No cluster member addresses in join token';
