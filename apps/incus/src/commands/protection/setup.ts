@@ -59,7 +59,7 @@ async function change(cli: Cli, args: readonly string[], wish: Omit<ProtectionPo
   const { client } = first;
   await client.requireExtension(PROTECTION_SETUP_EXTENSION);
   const body: ProtectionPost = { ...wish, instances: resources.map(({ name }) => name) };
-  if (isDryRun || !cli.quiet) printPlan((await client.call<ProtectionPlan>('POST', `${URL}/x-plan`, { body })).envelope.metadata);
+  if (isDryRun || !cli.quiet) printPlan((await client.post<ProtectionPlan>(`${URL}/x-plan`, body)).envelope.metadata);
   if (isDryRun) return;
   const { metadata } = await runOperation(client, Progress.timed(cli.quiet, 'Working'), { method: 'POST', url: URL, body });
   if (!cli.quiet) for (const note of (metadata as ApplyOutcome | null)?.notes ?? []) printLine(note);

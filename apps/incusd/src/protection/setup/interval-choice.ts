@@ -24,7 +24,7 @@ export class IntervalChoice {
       if (replicationIntervalMs(instance.expandedConfig) <= FREQUENT_MS) this.count(instance.nodeId, targets.length);
   }
 
-  take({ instance, volumes, targets }: ReplicationPlan): { readonly interval: string; readonly note?: string } {
+  take({ instance, volumes, targets }: ReplicationPlan): { readonly interval: string; readonly note: string } {
     const slow = volumes.find(({ pool }) => !this.hasStreams(pool));
     if (slow !== undefined)
       return { interval: LONG, note: `Pool ${quote(slow.pool)} is copied every ${LONG}. A btrfs or zfs pool is copied every ${SHORT}` };
@@ -33,7 +33,10 @@ export class IntervalChoice {
       return { interval: LONG, note: `${limit}, and further ones every ${LONG}, unless you choose an interval` };
     }
     this.count(instance.nodeId, targets.length);
-    return { interval: SHORT };
+    return {
+      interval: SHORT,
+      note: `Updates every ${SHORT} use CPU time and wear disks, also for idle instances. A longer interval costs less`,
+    };
   }
 
   private count(nodeId: number, copies: number): void {
