@@ -38,12 +38,11 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
   'docs/protection/high-availability.md': {
     setup: 'systemctl start incusd; machine two three client; for name in two three; do on $name "systemctl start incusd"; done',
     steps: [
-      { at: 'incus admin init --preseed', on: ['two'], words: { TOKEN: 'tail -n 1 $OUTPUT' } },
-      { at: 'incus admin init --preseed', on: ['three'], words: { TOKEN: 'tail -n 1 $OUTPUT' }, after: THREE_VOTERS },
-      { at: 'incus network create', on: ['one'] },
+      { at: 'incus admin init --join', on: ['two'], words: { TOKEN: 'tail -n 1 $OUTPUT' } },
+      { at: 'incus admin init --witness', on: ['three'], words: { TOKEN: 'tail -n 1 $OUTPUT' }, after: THREE_VOTERS },
+      { at: 'incus launch', on: ['one'] },
+      { at: 'incus protection enable', after: 'has interval=3s <$OUTPUT; incus protection list | grep -c AUTOMATIC | has 2' },
       { at: 'curl', on: ['client'], after: HELLO },
-      { at: 'incus config set cluster.healing_threshold', on: ['one'] },
-      { at: 'incus replication list', after: BOTH_PROTECTED },
       { at: 'curl', on: ['client'], before: 'on one power_off', after: HELLO },
       { at: 'incus list', on: ['two'], after: `eventually 'incus list web -f csv -c sL | has RUNNING,two'` },
       { at: 'incus replication list', after: 'has "from one, lost up to" <$OUTPUT' },

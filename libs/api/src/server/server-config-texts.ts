@@ -52,7 +52,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'cluster.rebalance.cooldown': 'Minimum time before rebalancing moves the same VM again.',
   'cluster.rebalance.interval': 'Minutes between two checks of the load of the members; `0` turns rebalancing off.',
   'cluster.watchdog_device':
-    'A [watchdog](../protection/high-availability.md#watchdog), such as `/dev/watchdog0`, that resets this host if its fence process dies or its kernel stalls.',
+    'A [watchdog](../protection/outages.md#watchdog), such as `/dev/watchdog0`, that resets this host if its fence process dies or its kernel stalls.',
   'cluster.upgrade_finalize':
     'With `manual`, an upgrade takes its schema step only after `incus cluster upgrade --finalize`. Until then members can go back.',
   'cluster.rebalance.threshold': 'Load difference in percent between the busiest and the idlest member at which VMs are moved.',

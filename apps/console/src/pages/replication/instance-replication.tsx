@@ -21,7 +21,7 @@ export function ReplicationTab({ instance, may }: { readonly instance: Instance;
   const canEdit = may('instance', 'can_edit');
   const actions = (
     <>
-      <ManualLink page="protection/high-availability" />
+      <ManualLink page="protection/replication" />
       {canEdit && (
         <Button isSmall onClick={() => openDialog(<ReplicationSettings instance={instance} />)}>
           Configure

@@ -45,7 +45,7 @@ export function ReplicationPage(): ReactNode {
       : [];
   const description = list.data && `${countOf(list.data.length, 'instance')}, ${list.data.filter(isBehind).length} behind or with an error`;
   return (
-    <Page title="Replication" parent={{ title: 'Cluster', to: '/cluster' }} description={description} manual="protection/high-availability">
+    <Page title="Replication" parent={{ title: 'Cluster', to: '/cluster' }} description={description} manual="protection/replication">
       <Problem error={sync.error} />
       <Loaded query={list}>
         {(rows) => (
