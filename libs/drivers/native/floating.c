@@ -1,190 +1,135 @@
 /*
- * floating
- * probe INTERFACE ADDRESS MILLISECONDS
+ * floating DIRECTORY
  *
- * `floating` holds addresses on a LAN for the daemon, and answers each line of standard input with one, "ok", "late" or an error:
+ * Holds addresses on a LAN for the daemon, and answers each line of standard input with one, "ok", "late" or an error:
  *
  *   hold INTERFACE ADDRESS UNTIL    UNTIL is in milliseconds of CLOCK_MONOTONIC, so a late order extends nothing. 0 is for ever.
+ *   watch INTERFACE ADDRESS UNTIL   A hold that gives way: it ends as soon as a different host has the address.
  *   drop INTERFACE ADDRESS
  *
  * The kernel ends a hold by the address's lifetime, whatever becomes of this process. It may be a second late, so this process also
  * deletes the address on time. A new address is announced by gratuitous ARP or an unsolicited neighbour advertisement.
  *
- * `probe` prints the MAC address of the host that has an address, or nothing. It asks as in RFC 5227 and RFC 4862, without a sender.
+ * At the end of the input, a detached process goes on with the watched holds. Each has a mark in DIRECTORY, which the process of the
+ * next daemon deletes when it takes charge of the address.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
-#include <net/ethernet.h>
-#include <net/if.h>
-#include <netinet/icmp6.h>
-#include <netinet/if_ether.h>
-#include <netinet/ip6.h>
-#include <netpacket/packet.h>
+#include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
-#include <sys/socket.h>
-#include <time.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "dhcp.h"
+#include "lan.h"
 #include "sidecar.h"
 
-enum { ANNOUNCEMENTS = 5, ANNOUNCE_PAUSE_MS = 500, PROBES = 3 };
-
-struct place {
-	int index, family;
-	uint8_t address[16], mac[ETH_ALEN];
-	bool is_running;
-};
+enum { ANNOUNCEMENTS = 5, ANNOUNCE_PAUSE_MS = 500, LOOK_MS = 200, LOOKS_PER_PROBE = 5, LOOKS_AFTER_CARRIER = 3 };
+enum { ORDERS, CLAIMS_4, CLAIMS_6, INPUTS };
 
 struct hold {
 	struct place place;
-	long long until_ms, announce_ms;
+	long long until_ms, announce_ms, look_ms;
 	int announcements;
+	bool is_watched;
+	unsigned looks;
+	/* After a loss of carrier, the host has the address again when this reaches 0. */
+	int looks_to_return;
+	/* Open only in the detached process. */
+	int mark;
 };
 
 static struct hold *holds;
 static size_t hold_count;
-static int packets;
-
-static long long now_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
-}
-
-static int find_place(struct place *place, const char *interface, const char *address)
-{
-	struct ifreq request = { 0 };
-
-	*place = (struct place){ .family = strchr(address, ':') == NULL ? AF_INET : AF_INET6 };
-	errno = EINVAL;
-	if (strlen(interface) >= IFNAMSIZ || inet_pton(place->family, address, place->address) != 1)
-		return -1;
-	strcpy(request.ifr_name, interface);
-	if (ioctl(packets, SIOCGIFINDEX, &request) < 0)
-		return -1;
-	place->index = request.ifr_ifindex;
-	if (ioctl(packets, SIOCGIFFLAGS, &request) < 0)
-		return -1;
-	place->is_running = (request.ifr_flags & IFF_RUNNING) != 0;
-	if (ioctl(packets, SIOCGIFHWADDR, &request) < 0)
-		return -1;
-	memcpy(place->mac, request.ifr_hwaddr.sa_data, ETH_ALEN);
-	return 0;
-}
-
-static int protocol_of(const struct place *place)
-{
-	return htons(place->family == AF_INET ? ETH_P_ARP : ETH_P_IPV6);
-}
-
-static int send_packet(const struct place *place, const uint8_t to[ETH_ALEN], const void *packet, size_t size)
-{
-	struct sockaddr_ll link = { .sll_family = AF_PACKET, .sll_protocol = protocol_of(place), .sll_ifindex = place->index, .sll_halen = ETH_ALEN };
-
-	memcpy(link.sll_addr, to, ETH_ALEN);
-	return sendto(packets, packet, size, MSG_DONTWAIT, (struct sockaddr *)&link, sizeof(link)) < 0 ? -1 : 0;
-}
-
-static int send_arp(const struct place *place, bool is_claim)
-{
-	struct ether_arp arp = { .ea_hdr = { htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN, 4, htons(ARPOP_REQUEST) } };
-
-	memcpy(arp.arp_sha, place->mac, ETH_ALEN);
-	memcpy(arp.arp_tpa, place->address, 4);
-	if (is_claim)
-		memcpy(arp.arp_spa, place->address, 4);
-	return send_packet(place, (uint8_t[]){ 255, 255, 255, 255, 255, 255 }, &arp, sizeof(arp));
-}
-
-/* A solicitation has the same layout, without the option. */
-struct advertisement {
-	struct ip6_hdr ip;
-	struct nd_neighbor_advert body;
-	uint8_t option[2 + ETH_ALEN];
-};
-
-static int send_ndp(const struct place *place, bool is_claim)
-{
-	struct advertisement packet = { .option = { ND_OPT_TARGET_LINKADDR, 1 } };
-	size_t size = sizeof(packet.body) + (is_claim ? sizeof(packet.option) : 0);
-	uint8_t *group = packet.ip.ip6_dst.s6_addr;
-	const uint8_t *bytes = (const uint8_t *)&packet;
-	uint32_t sum = IPPROTO_ICMPV6 + size;
-
-	packet.ip.ip6_flow = htonl(6 << 28);
-	packet.ip.ip6_plen = htons(size);
-	packet.ip.ip6_nxt = IPPROTO_ICMPV6;
-	packet.ip.ip6_hlim = 255;
-	inet_pton(AF_INET6, is_claim ? "ff02::1" : "ff02::1:ff00:0", group);
-	packet.body.nd_na_type = is_claim ? ND_NEIGHBOR_ADVERT : ND_NEIGHBOR_SOLICIT;
-	memcpy(&packet.body.nd_na_target, place->address, 16);
-	if (is_claim) {
-		memcpy(&packet.ip.ip6_src, place->address, 16);
-		packet.body.nd_na_flags_reserved = ND_NA_FLAG_OVERRIDE;
-		memcpy(packet.option + 2, place->mac, ETH_ALEN);
-	} else {
-		memcpy(group + 13, place->address + 13, 3);
-	}
-	for (size_t at = offsetof(struct ip6_hdr, ip6_src); at < sizeof(packet.ip) + size; at += 2)
-		sum += bytes[at] << 8 | bytes[at + 1];
-	while (sum > 0xffff)
-		sum = (sum & 0xffff) + (sum >> 16);
-	packet.body.nd_na_cksum = htons(~sum);
-	return send_packet(place, (uint8_t[]){ 0x33, 0x33, group[12], group[13], group[14], group[15] }, &packet, sizeof(packet.ip) + size);
-}
-
-/* Announces the address, or asks who has it. */
-static int speak(const struct place *place, bool is_claim)
-{
-	return place->family == AF_INET ? send_arp(place, is_claim) : send_ndp(place, is_claim);
-}
+static const char *directory;
+static struct pollfd inputs[INPUTS] = { { STDIN_FILENO, POLLIN, 0 }, { -1, POLLIN, 0 }, { -1, POLLIN, 0 } };
 
 static struct hold *find_hold(const struct place *place)
 {
 	for (struct hold *hold = holds; hold < holds + hold_count; hold++)
-		if (hold->place.index == place->index && hold->place.family == place->family && memcmp(hold->place.address, place->address, 16) == 0)
+		if (lan_is_same(&hold->place, place))
 			return hold;
 	return NULL;
+}
+
+static const char *mark_of(const struct place *place)
+{
+	static char path[PATH_MAX];
+	char address[INET6_ADDRSTRLEN] = "";
+
+	inet_ntop(place->family, place->address, address, sizeof(address));
+	snprintf(path, sizeof(path), "%s/floating.%s", directory, address);
+	return path;
+}
+
+static bool is_relieved(const struct hold *hold)
+{
+	struct stat mark;
+
+	return hold->mark >= 0 && fstat(hold->mark, &mark) == 0 && mark.st_nlink == 0;
+}
+
+/* Leaves the address as it is. */
+static void forget(struct hold *hold)
+{
+	*hold = holds[--hold_count];
+}
+
+static int set_lifetime(const struct place *place, long long seconds)
+{
+	return floating_address_set(place->index, place->family, place->address, (uint32_t)seconds);
+}
+
+static long long seconds_until(long long until_ms)
+{
+	return until_ms == 0 ? UINT32_MAX : (until_ms - lan_now_ms()) / 1000;
 }
 
 static int drop(struct place place)
 {
 	struct hold *hold = find_hold(&place);
+	bool is_marked = hold == NULL || hold->mark >= 0;
 
 	if (hold != NULL)
-		*hold = holds[--hold_count];
-	return floating_address_set(place.index, place.family, place.address, 0) < 0 && errno != EADDRNOTAVAIL && errno != ENODEV ? -1 : 0;
+		forget(hold);
+	if (set_lifetime(&place, 0) < 0 && errno != EADDRNOTAVAIL && errno != ENODEV)
+		return -1;
+	if (is_marked)
+		unlink(mark_of(&place));
+	return 0;
 }
 
-static int hold_until(const struct place *place, long long until_ms)
+static int hold_until(const struct place *place, long long until_ms, bool is_watched)
 {
-	long long seconds = until_ms == 0 ? UINT32_MAX : (until_ms - now_ms()) / 1000;
 	struct hold *hold = find_hold(place);
+	long long seconds;
 
 	errno = ENETDOWN;
 	if (!place->is_running)
 		return -1;
 	errno = ETIME;
-	if (seconds < 1)
+	seconds = seconds_until(until_ms);
+	if (seconds < 1 || set_lifetime(place, seconds) < 0)
 		return -1;
 	if (hold == NULL) {
 		holds = reallocarray(holds, hold_count + 1, sizeof(*holds));
 		if (holds == NULL)
 			fail("allocate");
 		hold = &holds[hold_count++];
-		*hold = (struct hold){ .announcements = ANNOUNCEMENTS };
+		*hold = (struct hold){ .announcements = ANNOUNCEMENTS, .mark = -1 };
+		unlink(mark_of(place));
 	}
 	hold->place = *place;
 	hold->until_ms = until_ms;
-	return floating_address_set(place->index, place->family, place->address, (uint32_t)seconds);
+	hold->is_watched = is_watched;
+	hold->looks_to_return = 0;
+	return 0;
 }
 
 static int obey(const char *line)
@@ -194,125 +139,169 @@ static int obey(const char *line)
 	struct place place;
 	int words = sscanf(line, "%7s %31s %63s %lld", verb, interface, address, &until_ms);
 
-	if (words == 4 && strcmp(verb, "hold") == 0)
-		return find_place(&place, interface, address) < 0 ? -1 : hold_until(&place, until_ms);
+	if (words == 4 && (strcmp(verb, "hold") == 0 || strcmp(verb, "watch") == 0))
+		return lan_find(&place, interface, address) < 0 ? -1 : hold_until(&place, until_ms, strcmp(verb, "watch") == 0);
 	if (words == 3 && strcmp(verb, "drop") == 0)
-		return find_place(&place, interface, address) == 0 ? drop(place) : errno == ENODEV ? 0 : -1;
+		return lan_find(&place, interface, address) == 0 ? drop(place) : errno == ENODEV ? 0 : -1;
 	errno = EINVAL;
 	return -1;
 }
 
-/* Ends holds and repeats announcements. Returns the milliseconds until the next of them, or -1. */
+/* Asks for a rival, whose announcement a split LAN may have lost. Returns -1 if the hold cannot go on. */
+static int look(struct hold *hold)
+{
+	if (lan_refresh(&hold->place) < 0)
+		return -1;
+	if (!hold->place.is_running) {
+		set_lifetime(&hold->place, 0);
+		hold->looks_to_return = LOOKS_AFTER_CARRIER;
+		hold->announcements = ANNOUNCEMENTS;
+		return 0;
+	}
+	if (hold->looks_to_return > 0 && --hold->looks_to_return == 0) {
+		long long seconds = seconds_until(hold->until_ms);
+
+		return seconds < 1 ? -1 : set_lifetime(&hold->place, seconds);
+	}
+	if (hold->looks_to_return > 0 || ++hold->looks % LOOKS_PER_PROBE == 0)
+		lan_speak(&hold->place, false);
+	return 0;
+}
+
+/* Ends, watches and announces holds. Returns the milliseconds until the next of that, or -1. */
 static int keep_time(void)
 {
-	long long now = now_ms(), next = now + 3600000;
+	long long now = lan_now_ms(), next = now + 3600000;
 
 	for (size_t at = hold_count; at-- > 0;) {
 		struct hold *hold = &holds[at];
+		bool is_due = hold->is_watched && hold->look_ms <= now;
 
-		if (hold->until_ms != 0 && hold->until_ms <= now) {
+		if (is_relieved(hold)) {
+			forget(hold);
+			continue;
+		}
+		if ((hold->until_ms != 0 && hold->until_ms <= now) || (is_due && look(hold) < 0)) {
 			drop(hold->place);
 			continue;
 		}
-		if (hold->announcements > 0 && hold->announce_ms <= now) {
-			speak(&hold->place, true);
+		if (is_due)
+			hold->look_ms = now + LOOK_MS;
+		if (hold->is_watched && hold->look_ms < next)
+			next = hold->look_ms;
+		if (hold->until_ms != 0 && hold->until_ms < next)
+			next = hold->until_ms;
+		if (hold->announcements == 0 || hold->looks_to_return > 0)
+			continue;
+		if (hold->announce_ms <= now) {
+			lan_speak(&hold->place, true);
 			hold->announcements--;
 			hold->announce_ms = now + ANNOUNCE_PAUSE_MS;
 		}
-		if (hold->until_ms != 0 && hold->until_ms < next)
-			next = hold->until_ms;
-		if (hold->announcements > 0 && hold->announce_ms < next)
+		if (hold->announce_ms < next)
 			next = hold->announce_ms;
 	}
 	return hold_count == 0 ? -1 : (int)(next - now);
 }
 
-static void open_packets(void)
+/* Every ARP packet would wake this process, so it listens only while it watches. */
+static void listen_if_watching(struct pollfd *input, int family)
 {
-	/* Without a protocol it receives nothing. */
-	packets = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	if (packets < 0)
-		fail("open a packet socket");
+	bool is_watching = false;
+
+	for (size_t at = 0; at < hold_count; at++)
+		is_watching |= holds[at].is_watched && holds[at].place.family == family;
+	if (is_watching && input->fd < 0)
+		input->fd = lan_listen(family);
+	if (!is_watching && input->fd >= 0) {
+		close(input->fd);
+		input->fd = -1;
+	}
+}
+
+static void give_way(int listener)
+{
+	struct place claim;
+	struct hold *hold = lan_hear(listener, &claim) ? find_hold(&claim) : NULL;
+
+	if (hold != NULL && hold->is_watched && !is_relieved(hold) && !lan_is_own(claim.mac))
+		drop(hold->place);
+}
+
+/* Returns only in the detached process. */
+static void detach(void)
+{
+	int detached[2];
+	pid_t child;
+	char byte;
+
+	for (size_t at = hold_count; at-- > 0;) {
+		if (!holds[at].is_watched) {
+			forget(&holds[at]);
+			continue;
+		}
+		holds[at].mark = open(mark_of(&holds[at].place), O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+		/* Nothing could end the watch, so a different member gets the address. */
+		if (holds[at].mark < 0)
+			drop(holds[at].place);
+	}
+	if (hold_count == 0)
+		exit(0);
+	if (pipe(detached) < 0 || (child = fork()) < 0)
+		fail("detach");
+	if (child == 0)
+		setsid();
+	close(detached[1]);
+	/* The process group is killed when its leader ends. */
+	if (child > 0)
+		exit(read(detached[0], &byte, 1) < 0);
+	for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+		dup2(detached[0], fd);
+	signal(SIGTERM, SIG_DFL);
+	inputs[ORDERS].fd = -1;
+}
+
+/* Returns false at the end of the input. */
+static bool read_orders(void)
+{
+	static char buffer[4096];
+	static size_t used;
+	ssize_t got = read(STDIN_FILENO, buffer + used, sizeof(buffer) - used);
+	char *end;
+
+	if (got <= 0)
+		return false;
+	for (used += (size_t)got; (end = memchr(buffer, '\n', used)) != NULL; memmove(buffer, end + 1, used)) {
+		*end = '\0';
+		dprintf(STDOUT_FILENO, "%s\n", obey(buffer) == 0 ? "ok" : errno == ETIME ? "late" : strerror(errno));
+		used -= (size_t)(end + 1 - buffer);
+	}
+	return true;
 }
 
 int command_floating(int argc, char **argv)
 {
-	struct pollfd input = { .fd = STDIN_FILENO, .events = POLLIN };
-	char buffer[4096], *end;
-	size_t used = 0;
-
-	(void)argv;
-	if (argc != 2) {
-		complain("usage: floating");
-		return 2;
-	}
-	open_packets();
+	/* A daemon of release 0.3.0 may start the upgraded program. It names no directory, and watches nothing. */
+	directory = argc > 2 ? argv[2] : "/run/incus";
+	/* When the daemon crashes, these come before the end of the input. */
+	signal(SIGTERM, SIG_IGN);
+	signal(SIGPIPE, SIG_IGN);
+	lan_open();
 	if (netlink_open() < 0)
 		fail("open netlink");
 	for (;;) {
-		ssize_t got;
+		int pause_ms = keep_time();
 
-		if (poll(&input, 1, keep_time()) <= 0)
-			continue;
-		got = read(STDIN_FILENO, buffer + used, sizeof(buffer) - used);
-		if (got <= 0)
+		if (hold_count == 0 && inputs[ORDERS].fd < 0)
 			return 0;
-		for (used += (size_t)got; (end = memchr(buffer, '\n', used)) != NULL; memmove(buffer, end + 1, used)) {
-			*end = '\0';
-			dprintf(STDOUT_FILENO, "%s\n", obey(buffer) == 0 ? "ok" : errno == ETIME ? "late" : strerror(errno));
-			used -= (size_t)(end + 1 - buffer);
-		}
+		listen_if_watching(&inputs[CLAIMS_4], AF_INET);
+		listen_if_watching(&inputs[CLAIMS_6], AF_INET6);
+		if (poll(inputs, INPUTS, pause_ms) <= 0)
+			continue;
+		for (int at = CLAIMS_4; at <= CLAIMS_6; at++)
+			if (inputs[at].revents != 0)
+				give_way(inputs[at].fd);
+		if (inputs[ORDERS].revents != 0 && !read_orders())
+			detach();
 	}
-}
-
-/* Reads one packet. Returns whether a different host says in it that it has the address. */
-static bool hears_holder(const struct place *place, struct sockaddr_ll *from)
-{
-	union {
-		struct ether_arp arp;
-		struct advertisement ndp;
-	} packet = { .ndp = { .option = { 0 } } };
-	socklen_t size = sizeof(*from);
-
-	if (recvfrom(packets, &packet, sizeof(packet), MSG_DONTWAIT, (struct sockaddr *)from, &size) < 0 || memcmp(from->sll_addr, place->mac, ETH_ALEN) == 0)
-		return false;
-	if (place->family == AF_INET)
-		return memcmp(packet.arp.arp_spa, place->address, 4) == 0;
-	return packet.ndp.ip.ip6_nxt == IPPROTO_ICMPV6 && packet.ndp.body.nd_na_type == ND_NEIGHBOR_ADVERT &&
-	       memcmp(&packet.ndp.body.nd_na_target, place->address, 16) == 0;
-}
-
-int command_probe(int argc, char **argv)
-{
-	struct sockaddr_ll link = { .sll_family = AF_PACKET };
-	struct pollfd answers = { .events = POLLIN };
-	struct place place;
-	long long pause_ms;
-
-	if (argc != 5) {
-		complain("usage: probe INTERFACE ADDRESS MILLISECONDS");
-		return 2;
-	}
-	pause_ms = (number_of(argv[4], "duration") + PROBES - 1) / PROBES;
-	open_packets();
-	if (find_place(&place, argv[2], argv[3]) < 0)
-		fail("%s", argv[2]);
-	link.sll_protocol = protocol_of(&place);
-	link.sll_ifindex = place.index;
-	if (bind(packets, (struct sockaddr *)&link, sizeof(link)) < 0)
-		fail("listen on %s", argv[2]);
-	answers.fd = packets;
-	for (int probe = 0; probe < PROBES; probe++) {
-		long long end_ms = now_ms() + pause_ms, left_ms = pause_ms;
-
-		if (speak(&place, false) < 0)
-			fail("send on %s", argv[2]);
-		for (; left_ms > 0; left_ms = end_ms - now_ms()) {
-			const uint8_t *mac = link.sll_addr;
-
-			if (poll(&answers, 1, (int)left_ms) > 0 && hears_holder(&place, &link))
-				return printf("%02x:%02x:%02x:%02x:%02x:%02x\n", mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]) < 0;
-		}
-	}
-	return 0;
 }

@@ -18,9 +18,11 @@ static const struct {
 } commands[] = {
 	{ "activate", command_activate },
 	{ "agent", command_agent },
+	{ "announce", command_announce },
 	{ "bpffs", command_bpffs },
 	{ "broker", command_broker },
 	{ "connect", command_connect },
+	{ "conntrack", command_conntrack },
 	{ "console", command_console },
 	{ "copy", command_copy },
 	{ "datagrams", command_datagrams },

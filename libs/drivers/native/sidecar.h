@@ -18,9 +18,11 @@
 /* Subcommands. Each returns the exit status of the process. */
 int command_activate(int argc, char **argv);
 int command_agent(int argc, char **argv);
+int command_announce(int argc, char **argv);
 int command_bpffs(int argc, char **argv);
 int command_broker(int argc, char **argv);
 int command_connect(int argc, char **argv);
+int command_conntrack(int argc, char **argv);
 int command_console(int argc, char **argv);
 int command_datagrams(int argc, char **argv);
 int command_dhcp(int argc, char **argv);
