@@ -27,10 +27,11 @@ export class NetworkComparison {
 
   /** Calls `listener` with the helper processes of all networks now, and with those of each network that is applied later. */
   followHelpers(listener: (process: ProcessIdentity) => void): void {
-    this.here.onNoted = (network) => {
+    const follow = (network: NetworkRecord): void => {
       for (const process of this.drivers.get(network.type)?.helpers?.(network) ?? []) listener(process);
     };
-    for (const network of this.here.all) this.here.onNoted(network);
+    this.here.onNoted.add(follow);
+    for (const network of this.here.all) follow(network);
   }
 
   async compare(repair: boolean): Promise<Difference[]> {

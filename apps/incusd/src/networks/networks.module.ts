@@ -93,6 +93,7 @@ export const networkDriversProvider = {
       macPattern: (id) => ovn.macPattern(id),
       warn: (message) => log.warn(message),
       mesh,
+      sidecar: settings.paths.sidecar,
       ovn: {
         northbound: () => ovn.northbound(),
         openVSwitch: () => ovn.openVSwitch(),

@@ -81,6 +81,8 @@ export interface NetworkDriverContext {
   readonly logDir: string;
   /** A driver keeps the files of a network in a subdirectory with the network's name. */
   readonly networksDir: string;
+  /** The path of `incus-sidecar`. */
+  readonly sidecar: string;
   readonly verbose: boolean;
   readonly memberId: () => number;
   /** Seed for MAC addresses: the same on all members, and different between clusters. */

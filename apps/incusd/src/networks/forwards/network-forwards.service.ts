@@ -107,7 +107,7 @@ export class NetworkForwardsService {
 
   /** @param change Computes the new content from the current one, and throws if the ETag does not match. */
   async update(caller: Caller, name: string, address: string, change: (current: NetworkForward) => NetworkForwardPut): Promise<void> {
-    await this.rollout.change(caller, 'Failed updating forward', () =>
+    const updated = await this.rollout.change(caller, 'Failed updating forward', () =>
       this.store.transaction(async (tx) => {
         const network = this.network(tx, caller, name);
         const forward = this.here(tx, network, address);
@@ -117,8 +117,10 @@ export class NetworkForwardsService {
         checkForward(network, { listenAddress: address, ...content }, forward);
         await updateNetworkForward(tx, forward.id, content);
         tx.emit(forwardEvent(caller, 'network-forward-updated', network, address));
+        return network;
       }),
     );
+    await this.addresses.untilHeld(updated, address);
   }
 
   async remove(caller: Caller, name: string, address: string): Promise<void> {

@@ -7,5 +7,5 @@ export const LanOf = port('Lan');
 export const lanProvider = {
   provide: LanOf.token,
   inject: [Settings.token],
-  useFactory: ({ fake, paths }: Settings): Lan => (fake ? NO_LAN : new HostLan(paths.sidecar)),
+  useFactory: ({ fake, paths }: Settings): Lan => (fake ? NO_LAN : new HostLan(paths.sidecar, paths.run)),
 };

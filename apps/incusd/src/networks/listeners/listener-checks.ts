@@ -30,6 +30,7 @@ import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { until } from '../../deadline.js';
 import { StoreOf } from '../../store.port.js';
 import { LanOf } from './lan.port.js';
+import { targetsByListener } from './mesh-targets.js';
 
 export const LISTENERS_KEY = 'restricted.networks.mesh.listeners';
 export const API_ADDRESS_KEY = 'core.https_floating_address';
@@ -121,6 +122,8 @@ export class ListenerChecks {
   /** Gives up after a few seconds: a member that cannot hold the address raises a warning. */
   async untilHeld(network: NetworkRecord, address: string): Promise<void> {
     if (!floats(network) || linkFor(this.lan.addresses(), address) === undefined) return;
+    // An address without a target has no holder.
+    if (!this.store.readNow((view) => targetsByListener(view, network.id)).get(address)?.length) return;
     await until(() => this.store.readNow((view) => findHolder(view, address)) !== undefined, HELD_MS, HELD_LOOK_MS);
   }
 

@@ -42,6 +42,20 @@ export const targetsByListener = (view: View, network: number): Map<string, stri
     ...listLoadBalancers(view, network).map((one) => [one.listenAddress, one.backends.map((backend) => backend.target_address)] as const),
   ]);
 
+/** Changes whenever a member needs new rules or entries to serve a listen address. */
+export function routingOf(view: View, address: string): string {
+  const isIt = ({ listenAddress }: { readonly listenAddress: string }): boolean => listenAddress === address;
+  const [forward, balancer] = [listNetworkForwards(view).find(isIt), listLoadBalancers(view).find(isIt)];
+  const listener = forward ?? balancer;
+  if (listener === undefined) return '';
+  const places = (targetsByListener(view, listener.networkId).get(address) ?? []).map((target) => {
+    const port = portAt(view, listener.networkId, target);
+    const isOffline = balancer !== undefined && findBackend(view, port?.instanceId ?? 0)?.status === 'offline';
+    return [target, port?.nodeId, port?.hwaddr, isOffline];
+  });
+  return JSON.stringify([listener.ports, balancer?.backends, places]);
+}
+
 export function meshListeners(view: View, network: number, self: number, members: Members): MeshListeners {
   const targets = new Set([...targetsByListener(view, network).values()].flat().map(canonicalValue));
   return {
@@ -53,12 +67,14 @@ export function meshListeners(view: View, network: number, self: number, members
 function withStatus(view: View, { networkId, listenAddress, backends, ports }: LoadBalancerRecord, members: Members): MeshBalancer {
   const statusOf = (address: string): BackendStatus => {
     const port = portAt(view, networkId, address);
-    if (!port?.instanceId) return 'unknown';
+    if (!port?.instanceId) return 'vacant';
     const [status = 'unknown', node] = [findBackend(view, port.instanceId)?.status, members.find(port.nodeId)];
     return status === 'offline' || node === undefined || members.isUp(node) ? status : 'silent';
   };
   return { listenAddress, ports, backends: backends.map((backend) => ({ ...backend, status: statusOf(backend.target_address) })) };
 }
+
+const SHOWN = { online: 'online', offline: 'offline', unknown: 'unknown', silent: 'offline', vacant: 'unknown' } as const;
 
 /** Each backend has one status for all its ports. */
 export function backendHealth(view: View, balancer: LoadBalancerRecord, members: Members): NetworkLoadBalancerState['backend_health'] {
@@ -67,7 +83,7 @@ export function backendHealth(view: View, balancer: LoadBalancerRecord, members:
       const ranges = names.includes(name) ? parsePorts(list) : [];
       return expandPorts(typeof ranges === 'string' ? [] : ranges).map((port) => ({
         ...{ protocol, port },
-        status: status === 'silent' ? 'offline' : status,
+        status: SHOWN[status],
       }));
     });
     return [name, { address, ports }] as const;

@@ -118,7 +118,7 @@ export class LoadBalancersService {
     address: string,
     change: (current: NetworkLoadBalancer) => NetworkLoadBalancerPut,
   ): Promise<void> {
-    await this.store.read((view) => this.network(view, caller, name));
+    const found = await this.store.read((view) => this.network(view, caller, name));
     await this.rollout.change(caller, 'Failed updating load balancer', () =>
       this.store.transaction((tx) => {
         const network = this.network(tx, caller, name);
@@ -132,6 +132,7 @@ export class LoadBalancersService {
         return Promise.resolve();
       }),
     );
+    await this.addresses.untilHeld(found, address);
   }
 
   async remove(caller: Caller, name: string, address: string): Promise<void> {

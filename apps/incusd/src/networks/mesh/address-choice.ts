@@ -6,6 +6,7 @@ import type { View } from '@incus/db/store/store.js';
 import { contains, eui64Address, formatIp, type IpAddress, nthAddress, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { type BridgeSettings, bridgeSettings, type FamilySettings } from '@incus/drivers/network/config/bridge-settings.js';
 import { type IpRange, parseRange } from '@incus/drivers/network/config/network-rules.js';
+import { targetsByListener } from '../listeners/mesh-targets.js';
 
 export type Field = 'ipv4' | 'ipv6';
 export const FIELDS: readonly Field[] = ['ipv4', 'ipv6'];
@@ -20,6 +21,8 @@ export interface Wish {
   readonly configured?: string | undefined;
   /** What the port has, or what a deleted port with its MAC address had. */
   readonly former: string | null | undefined;
+  /** Its instance has never run, so it is not a restored one that returns to its address. */
+  readonly isNew?: boolean;
 }
 
 /** The addresses of one family of one network. */
@@ -48,7 +51,7 @@ export class AddressChoice {
   }
 
   /** @returns Null if the NIC needs no address, or if none is free. */
-  forNic({ hwaddr, configured, former }: Wish): string | null {
+  forNic({ hwaddr, configured, former, isNew }: Wish): string | null {
     if (this.family === undefined || !this.isExpected(configured)) return null;
     const slaac = this.isLeased ? undefined : eui64Address(this.family.subnet, hwaddr);
     const only = this.fixed(configured) ?? (slaac && formatIp(slaac));
@@ -56,7 +59,10 @@ export class AddressChoice {
     if (former && this.offers(hwaddr, former) && this.isFreeFor(hwaddr, former)) return former;
     const ranges = this.ranges(this.family);
     // Concurrent transactions would all want the lowest free address. A hash also gives a restored instance its former address.
-    return this.firstFree(rotated(ranges, BigInt(`0x${createHash('sha256').update(hwaddr).digest('hex').slice(0, 16)}`)));
+    const position = BigInt(`0x${createHash('sha256').update(hwaddr).digest('hex').slice(0, 16)}`);
+    // A new instance must not get the clients of a deleted one.
+    const targets = isNew ? [...targetsByListener(this.view, this.mesh.id).values()].flat() : [];
+    return this.firstFree(rotated(ranges, position), new Set(targets.map((target) => parseIp(target)?.value)));
   }
 
   /** Whether a NIC without `ipvN.address` can have this address, if it is free. */
@@ -106,12 +112,12 @@ export class AddressChoice {
     return (findPortWith(this.view, this.mesh.id, this.field, address)?.hwaddr ?? hwaddr) === hwaddr;
   }
 
-  private firstFree(values: Iterable<bigint>): string | null {
+  private firstFree(values: Iterable<bigint>, reserved?: ReadonlySet<bigint | undefined>): string | null {
     let taken: ReadonlySet<string> | undefined;
     let lookups = 0;
     for (const value of values) {
       const address = { family: this.field === 'ipv4' ? 4 : 6, value } as const;
-      if (!this.isAssignable(address)) continue;
+      if (!this.isAssignable(address) || reserved?.has(value)) continue;
       if (++lookups > LOOKUPS_MAX) taken ??= new Set(listPortAddresses(this.view, this.mesh.id, this.field));
       const text = formatIp(address);
       if (taken === undefined ? this.isFreeFor('', text) : !taken.has(text)) return text;

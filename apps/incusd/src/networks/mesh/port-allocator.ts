@@ -79,6 +79,8 @@ export const addressInUse = (address: string, network: string): Fault =>
  * restores and failovers: the NIC goes without, and {@link obstacleOf} refuses its start.
  */
 export class PortAllocator {
+  /** By the ID of the network: the new addresses of NICs, by their former ones. */
+  readonly renumbered = new Map<number, Map<string, string>>();
   private readonly meshOf: ReturnType<typeof meshFinder>;
 
   /** @param freed Ports that this transaction has deleted. A NIC with the same MAC address gets their addresses. */
@@ -115,8 +117,16 @@ export class PortAllocator {
       const sameDevice = stored.find(({ networkId, device }) => networkId === nic.mesh.id && device === nic.device);
       const sameMac = (): Freed | undefined =>
         this.freed.find(({ networkId, hwaddr }) => networkId === nic.mesh.id && hwaddr === nic.hwaddr);
-      this.put(known, this.portOf(nic, known ?? sameDevice ?? sameMac()));
+      const former = known ?? sameDevice ?? sameMac();
+      const port = this.portOf(nic, former);
+      this.put(known, port);
+      for (const field of FIELDS) this.noteAddress(nic.mesh.id, former?.[field], port[field]);
     }
+  }
+
+  private noteAddress(network: number, before: string | null | undefined, after: string | null): void {
+    if (!before || after === null || before === after) return;
+    this.renumbered.set(network, (this.renumbered.get(network) ?? new Map<string, string>()).set(before, after));
   }
 
   free(port: MeshPortRecord): void {
@@ -125,8 +135,9 @@ export class PortAllocator {
   }
 
   private portOf({ instance, device, options, hwaddr, mesh }: MeshNic, former: Freed | undefined): MeshPortRecord {
+    const isNew = instance.config['volatile.last_state.power'] === undefined;
     const address = (field: Field): string | null =>
-      new AddressChoice(this.tx, mesh, field).forNic({ hwaddr, configured: options[`${field}.address`], former: former?.[field] });
+      new AddressChoice(this.tx, mesh, field).forNic({ hwaddr, configured: options[`${field}.address`], former: former?.[field], isNew });
     const subdomain = instance.project === mesh.project ? '' : this.labelOf(instance.project);
     const names = { instanceId: instance.id, device, name: instance.name, subdomain, aliases: options['dns.aliases'] ?? '' };
     return { networkId: mesh.id, nodeId: instance.nodeId, hwaddr, ...names, ipv4: address('ipv4'), ipv6: address('ipv6') };

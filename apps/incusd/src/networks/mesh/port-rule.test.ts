@@ -159,3 +159,21 @@ test('a restricted project gets subnets from its grant only', async () => {
   const wider = await slice.ask('PATCH', '/1.0/networks/aa?project=shop', { config: { 'ipv4.address': '10.200.0.1/22' } });
   expect(wider.error).toContain('is not allowed in project');
 });
+
+test('targets follow their NIC to a new address, and a new instance does not get that of a deleted one', async () => {
+  const config = { ...SUBNETS, 'ipv4.dhcp.ranges': '10.9.0.10-10.9.0.10' };
+  const url = '/1.0/networks/net0';
+  await create(config);
+  await add(1);
+  await slice.ok('POST', `${url}/forwards`, { listen_address: '198.51.100.1', config: { target_address: '10.9.0.10' } });
+  await slice.ok('POST', `${url}/load-balancers`, {
+    listen_address: '198.51.100.2',
+    backends: [{ name: 'c1', target_address: '10.9.0.10' }],
+  });
+  await slice.ok('PUT', url, { config: { ...config, 'ipv4.dhcp.ranges': '10.9.0.20-10.9.0.20' } });
+  expect(await slice.ok('GET', `${url}/forwards/198.51.100.1`)).toMatchObject({ config: { target_address: '10.9.0.20' } });
+  expect(await slice.ok('GET', `${url}/load-balancers/198.51.100.2`)).toMatchObject({ backends: [{ target_address: '10.9.0.20' }] });
+  await slice.sql('DELETE FROM instances');
+  await add(2);
+  expect(portOf(2)?.ipv4).toBeNull();
+});

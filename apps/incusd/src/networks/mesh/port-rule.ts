@@ -8,6 +8,7 @@ import { instancesWithAddresses, listNicsNaming } from '@incus/db/repositories/n
 import type { CapturedChange } from '@incus/db/store/capture.js';
 import type { CommitCheck, View } from '@incus/db/store/store.types.js';
 import { PortAllocator } from './port-allocator.js';
+import { renumberBackends, renumberForwards } from './following-targets.js';
 
 type Row = NonNullable<CapturedChange['after']>;
 
@@ -72,5 +73,10 @@ export const PORTS_FOLLOW_NICS: CommitCheck = {
     for (const id of [...instances].sort((a, b) => a - b)) allocator.followInstance(id);
     // A client moves an instance by copying it with its MAC address, and then deleting the original.
     for (const { hwaddr } of [...freed]) for (const { id } of instancesWithAddresses(tx, undefined, [hwaddr])) allocator.followInstance(id);
+    for (const [network, renumbered] of allocator.renumbered) {
+      renumberBackends(tx, network, renumbered);
+      // Whoever passes a static address on to a different instance expects its forwards to go there.
+      if (networks.has(network)) renumberForwards(tx, network, renumbered);
+    }
   },
 };

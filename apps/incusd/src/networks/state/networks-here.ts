@@ -20,8 +20,8 @@ export class NetworksHere {
   /** Called when a network is noted for the first time. */
   onAdded: () => void = () => undefined;
 
-  /** Called whenever a network was applied, which may have started its helper processes. */
-  onNoted: (network: NetworkRecord) => void = () => undefined;
+  /** Each is called whenever a network was applied, which may have started its helper processes. */
+  readonly onNoted = new Set<(network: NetworkRecord) => void>();
 
   /** @param rules The rules that were applied with it. Default: unchanged. */
   note(network: NetworkRecord, rules?: NetworkRules): void {
@@ -29,7 +29,7 @@ export class NetworksHere {
     this.networks.set(network.id, network);
     if (rules !== undefined) this.rules.set(network.id, rules);
     if (isNew) this.onAdded();
-    this.onNoted(network);
+    for (const listener of this.onNoted) listener(network);
   }
 
   forget(id: number): void {

@@ -64,6 +64,12 @@ export async function updateNetworkForward(tx: Tx, id: number, content: NetworkF
   replaceConfig(tx, configOf(id), content.config);
 }
 
+/** Synchronous, for the store's rules. */
+export function retargetNetworkForward(tx: Tx, id: number, { config, ports }: Omit<NetworkForwardContent, 'description'>): void {
+  tx.run('UPDATE networks_forwards SET ports = ? WHERE id = ?', JSON.stringify(ports), id);
+  replaceConfig(tx, configOf(id), config);
+}
+
 export async function deleteNetworkForward(tx: Tx, id: number): Promise<void> {
   await tx.manager.delete(networksForwards, { id });
 }

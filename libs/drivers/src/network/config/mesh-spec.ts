@@ -34,8 +34,8 @@ export interface MeshSpec {
   readonly listeners?: MeshListeners;
 }
 
-/** `unknown`: no instance has reported on the address. `silent`: the instance's member does not answer. */
-export type BackendStatus = 'online' | 'offline' | 'unknown' | 'silent';
+/** `unknown`: the instance has not reported yet. `silent`: its host does not answer. `vacant`: no NIC has the address. */
+export type BackendStatus = 'online' | 'offline' | 'unknown' | 'silent' | 'vacant';
 
 export interface MeshBalancer {
   readonly listenAddress: string;

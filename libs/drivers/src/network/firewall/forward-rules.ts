@@ -142,10 +142,14 @@ function portLines(listen: IpAddress, map: PortMap): ForwardLines {
     const entries = [...places].map(([port, listenPort]) => `${port} : ${from} . ${listenPort}`).join(', ');
     snat.push(`${ip} saddr ${to} snat ${ip} addr . port to ${protocol} sport map { ${entries} }`);
   }
-  if (isSamePorts(map.listen, reached)) return { dnat: texts(map.listen).map((ports) => line(ports, undefined)), snat };
-  const targets = expandPorts(targetPorts);
-  if (targets.length === 1) return { dnat: texts(map.listen).map((ports) => line(ports, targets[0])), snat };
-  return { dnat: expandPorts(map.listen).map((port, index) => line(String(port), targets[index])), snat };
+  return { dnat: translationsOf(map).map(([range, port]) => line(portRangeText(range), port)), snat };
+}
+
+/** Listen ports with their target port, which is undefined if it is the same. */
+export function translationsOf({ listen, targetPorts }: PortMap): (readonly [PortRange, number | undefined])[] {
+  const targets = isSamePorts(listen, targetPorts) ? [] : expandPorts(targetPorts);
+  if (targets.length <= 1) return joinPortRanges(listen).map((range) => [range, targets[0]]);
+  return expandPorts(listen).map((port, index) => [{ first: port, last: port }, targets[index]]);
 }
 
 /** How many rules or OVN entries a forward needs: one for each range where that is possible, else one for each port. */

@@ -23,9 +23,11 @@ export interface Lan {
    * @throws Fault if the interface is gone or has no carrier
    */
   hold(link: string, address: string, untilMs: number): Promise<boolean>;
+  /** As {@link hold}, but the hold ends as soon as a different host has the address, and pauses while the interface has no carrier. */
+  watch(link: string, address: string, untilMs: number): Promise<boolean>;
   /** Takes effect after all earlier calls of {@link hold}. @throws Fault */
   drop(link: string, address: string): Promise<void>;
-  /** Leaves the holds to the kernel. */
+  /** Leaves the holds to the kernel, and the watched ones to a process that outlives this one. */
   close(): Promise<void>;
 }
 
@@ -56,6 +58,7 @@ export const NO_LAN: Lan = {
   addresses: () => [],
   probe: async () => undefined,
   hold: async () => true,
+  watch: async () => true,
   drop: async () => undefined,
   close: async () => undefined,
 };
@@ -71,7 +74,10 @@ export class HostLan implements Lan {
   readonly addresses = linkAddresses;
   private helper: Promise<Helper> | undefined;
 
-  constructor(private readonly sidecar: string) {}
+  constructor(
+    private readonly sidecar: string,
+    private readonly runDir: string,
+  ) {}
 
   async probe(link: string, address: string, ms: number): Promise<string | undefined> {
     return (await runOk([this.sidecar, 'probe', link, address, String(ms)], { timeoutMs: ms + 10_000 })).trim() || undefined;
@@ -79,6 +85,10 @@ export class HostLan implements Lan {
 
   async hold(link: string, address: string, untilMs: number): Promise<boolean> {
     return (await this.order('hold', link, address, Number.isFinite(untilMs) ? untilMs : 0)) === 'ok';
+  }
+
+  async watch(link: string, address: string, untilMs: number): Promise<boolean> {
+    return (await this.order('watch', link, address, Number.isFinite(untilMs) ? untilMs : 0)) === 'ok';
   }
 
   async drop(link: string, address: string): Promise<void> {
@@ -103,7 +113,7 @@ export class HostLan implements Lan {
   }
 
   private async open(): Promise<Helper> {
-    const process = await start([this.sidecar, 'floating'], { ...ESSENTIAL, env: {} }).catch((error: unknown) => {
+    const process = await start([this.sidecar, 'floating', this.runDir], { ...ESSENTIAL, env: {} }).catch((error: unknown) => {
       this.helper = undefined;
       throw error;
     });

@@ -46,3 +46,8 @@ test('only a local target sees the address of a client outside the subnet', () =
     'snat ip to 10.77.0.254',
   ]);
 });
+
+test('the address of a deleted instance gets connections only when no other backend is left', () => {
+  expect(turnsOf('vacant', 'silent')).toEqual(['dnat ip to 10.77.0.3']);
+  expect(turnsOf('vacant', 'offline')).toEqual(['dnat ip to 10.77.0.2']);
+});

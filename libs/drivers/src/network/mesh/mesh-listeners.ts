@@ -5,8 +5,8 @@ import { quote } from '@incus/api/values/go-text.js';
 import { canonicalValue } from '../addresses/canonical-values.js';
 import { formatCidr } from '../addresses/ip-address.js';
 import { enableHairpin } from '../bridge/hairpin-ports.js';
-import type { MeshBalancer } from '../config/mesh-spec.js';
-import type { NetworkSpec } from '../driver.js';
+import type { BackendStatus, MeshBalancer } from '../config/mesh-spec.js';
+import type { AddressForward, NetworkSpec } from '../driver.js';
 import { forwardLines } from '../firewall/forward-rules.js';
 import { chain, policyOf } from '../firewall/nft-network.js';
 import { guardChains, guardedDnat, setsOf } from '../floating/address-guard.js';
@@ -35,20 +35,33 @@ export function listenerLines(plan: MeshPlan): string[] {
 export const notToHost = ({ spec }: MeshPlan): string[] =>
   setsOf(listenAddressesOf(spec)).map(([ip, set]) => `ct status dnat ct direction original ct original ${ip} daddr ${set} drop`);
 
-/** Backends take turns: the first of three gets every third connection, the second every other of the rest. */
-function balancerLines({ listenAddress, backends, ports }: MeshBalancer): string[] {
+/**
+ * Each rank is used only if those before it are empty. The instances of a silent member run on if only its daemon is down, and a guest may
+ * have given itself an address that no NIC has.
+ */
+const RANKS: readonly (readonly BackendStatus[])[] = [['online', 'unknown'], ['silent'], ['vacant']];
+
+/** For each port of a load balancer, a forward to each backend that gets its connections. */
+export function balancedForwards({ listenAddress, backends, ports }: MeshBalancer): AddressForward[][] {
   const byName = new Map(backends.map((backend) => [backend.name, backend]));
-  return ports.flatMap(({ protocol, listen_port, target_backend: names }) => {
-    const named = names.flatMap((name) => byName.get(name) ?? []).filter(({ status }) => status !== 'offline');
-    // The instances of a silent member run on if only its daemon is down.
-    const heard = named.filter(({ status }) => status !== 'silent');
-    const used = heard.length > 0 ? heard : named;
-    return used.flatMap(({ target_address, target_port }, index) => {
+  return ports.map(({ protocol, listen_port, target_backend: names }) => {
+    const named = names.flatMap((name) => byName.get(name) ?? []);
+    const used = RANKS.map((rank) => named.filter(({ status }) => rank.includes(status))).find((some) => some.length > 0) ?? [];
+    return used.map(({ target_address, target_port }) => {
       const port = { description: '', protocol, listen_port, target_port, target_address: canonicalValue(target_address) };
-      const turn = index === used.length - 1 ? '' : ` numgen inc mod ${used.length - index} 0`;
-      return forwardLines({}, [{ listenAddress, config: {}, ports: [port] }]).dnat.map((line) => line.replace(' dnat ', `${turn} dnat `));
+      return { listenAddress, config: {}, ports: [port] };
     });
   });
+}
+
+/** Backends take turns: the first of three gets every third connection, the second every other of the rest. */
+function balancerLines(balancer: MeshBalancer): string[] {
+  return balancedForwards(balancer).flatMap((used) =>
+    used.flatMap((forward, index) => {
+      const turn = index === used.length - 1 ? '' : ` numgen inc mod ${used.length - index} 0`;
+      return forwardLines({}, [forward]).dnat.map((line) => line.replace(' dnat ', `${turn} dnat `));
+    }),
+  );
 }
 
 /**

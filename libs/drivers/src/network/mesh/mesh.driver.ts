@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { NetworkLease, NetworkState } from '@incus/api/networks/network.js';
 import { bridgeNetworkNameError } from '@incus/api/values/names.js';
+import { messageOf } from '@incus/base/fault.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { ownRules } from '../firewall/own-rules.js';
 import { withAddresses, withSubnets } from '../addresses/automatic-subnets.js';
@@ -26,6 +27,8 @@ import { type MeshPlan, meshPlan, withinSubnets } from './mesh-plan.js';
 import { checkMeshConfig } from './mesh-rules.js';
 import { isEncrypted } from './wireguard-plan.js';
 import { differsInListenersOnly, letTargetsBack, listenAddressesOf, requireForeignListeners } from './mesh-listeners.js';
+import { LearnedNeighbours } from './learned-neighbours.js';
+import { endStaleConnections } from './mesh-connections.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -49,14 +52,16 @@ export class MeshDriver implements NetworkDriver {
   readonly type = 'mesh';
   private readonly host: ManagedBridges;
   private readonly encryption: MeshEncryption;
+  private readonly neighbours: LearnedNeighbours;
   /** By the name of the bridge. */
   private readonly applied = new Map<string, Applied>();
   /** The bridge of each network that is up or being started, by its ID. */
   private readonly bridges = new Map<number, string>();
 
-  constructor(private readonly options: HostOptions & { readonly mesh: MeshAccess }) {
+  constructor(private readonly options: HostOptions & { readonly mesh: MeshAccess; readonly sidecar: string }) {
     this.host = new ManagedBridges(options, (bridge) => this.removeAdditions(bridge));
     this.encryption = new MeshEncryption(options.varDir);
+    this.neighbours = new LearnedNeighbours(options.sidecar);
   }
 
   checkName(name: string): void {
@@ -98,6 +103,7 @@ export class MeshDriver implements NetworkDriver {
       await this.host.writeRules(bridge, await rulesetOf(plan));
       await letTargetsBack(plan);
       this.applied.set(bridge, { ...applied, plan });
+      await this.followConnections(applied.plan, plan);
       return true;
     });
     if (!isDone) await this.converge(network);
@@ -125,6 +131,7 @@ export class MeshDriver implements NetworkDriver {
       for (const { hwaddr } of before) ports.delete(hwaddr);
       for (const port of after) ports.set(port.hwaddr, port);
       applied.isDoubtful = false;
+      await this.followNeighbours(plan, before, after);
     });
   }
 
@@ -192,10 +199,18 @@ export class MeshDriver implements NetworkDriver {
   }
 
   private async convergePlan(wanted: MeshPlan): Promise<void> {
+    const former = this.applied.get(wanted.bridge);
+    try {
+      await this.replacePlan(former, wanted);
+    } catch (error) {
+      // The next change of a port would bring the plain tunnel back.
+      if (isEncrypted(wanted.spec.config) && !isEncrypted(former?.plan.spec.config ?? {})) this.applied.delete(wanted.bridge);
+      throw error;
+    }
+  }
+
+  private async replacePlan(former: Applied | undefined, wanted: MeshPlan): Promise<void> {
     const { bridge, settings } = wanted;
-    const former = this.applied.get(bridge);
-    // After a failure, the next change of a port would bring the plain tunnel back.
-    if (former !== undefined && isEncrypted(wanted.spec.config) && !isEncrypted(former.plan.spec.config)) this.applied.delete(bridge);
     const plan = await this.encryption.prepare(wanted);
     const ruleset = await rulesetOf(plan);
     // A route that the host has got since must not take a running network down.
@@ -213,7 +228,24 @@ export class MeshDriver implements NetworkDriver {
       await convergeEntries(plan, ports);
       await dnsmasq.converge(ports, isNewLink);
       this.applied.set(bridge, { plan, dnsmasq, ports: new Map(ports.map((port) => [port.hwaddr, port])), isDoubtful: false });
+      await this.followNeighbours(plan, former?.ports.values() ?? [], ports);
     });
+    await this.followConnections(former?.plan, plan);
+  }
+
+  /** The network works without this and the next, so a failure does not take it down. */
+  private followConnections(before: MeshPlan | undefined, { spec }: MeshPlan): Promise<void> {
+    return endStaleConnections(this.options.sidecar, before?.spec, spec).catch((error: unknown) =>
+      this.options.warn?.(`Open connections of network "${spec.name}" keep their former targets: ${messageOf(error)}`),
+    );
+  }
+
+  private followNeighbours(plan: MeshPlan, before: Iterable<MeshPort>, after: readonly MeshPort[]): Promise<void> {
+    return this.neighbours
+      .follow(plan, before, after)
+      .catch((error: unknown) =>
+        this.options.warn?.(`Could not announce new MAC addresses on network "${plan.spec.name}": ${messageOf(error)}`),
+      );
   }
 
   private portsOf({ spec, settings }: MeshPlan, hwaddrs?: readonly string[]): MeshPort[] {
