@@ -63,7 +63,8 @@ export class AddressTasks {
     }
   }
 
-  private note(address: string, failure: string | undefined): void {
+  /** @param failure Undefined ends the warning. */
+  note(address: string, failure: string | undefined): void {
     if (this.failures.get(address) === failure) return;
     if (failure === undefined) this.failures.delete(address);
     else {

@@ -9,10 +9,13 @@ import { LanOf } from '../networks/listeners/lan.port.js';
 import { StoreOf } from '../store.port.js';
 import { FloatingLeases } from './floating-leases.js';
 import { KERNEL_DELAY_MS, LEASE_MS, PROBE_MS } from './lease-times.js';
+import { FloatingHolders } from './floating-holders.js';
 
 /** This probe only spares a holder that still works, so it can be short. It delays every takeover. */
 const GLANCE_MS = 90;
 const PAUSE_MS = 250;
+/** Between the probes of an address whose holder is away, which can be for minutes. */
+const ABSENT_PAUSE_MS = 750;
 
 /** Makes this member the holder of floating addresses. Run one call for each address at a time. */
 @Injectable()
@@ -21,6 +24,7 @@ export class FloatingClaims {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @LanOf private readonly lan: Lan,
+    @Inject(FloatingHolders) private readonly holders: FloatingHolders,
     @Inject(FloatingLeases) private readonly leases: FloatingLeases,
   ) {}
 
@@ -39,6 +43,7 @@ export class FloatingClaims {
    */
   async takeOver(former: FloatingHolder, link: string, signal: AbortSignal): Promise<void> {
     const { address } = former;
+    if (this.holders.givesWay(former)) return this.displace(former, link, signal);
     if ((await this.probe(link, address, GLANCE_MS)) !== undefined) return clock.sleep(PAUSE_MS, signal);
     if (await this.claim(address, link, former)) await this.beginAfterLease(address, link, signal);
   }
@@ -53,6 +58,23 @@ export class FloatingClaims {
     // A free address is taken at once, so the holder before this member must be done.
     if (this.leases.linkOf(address) === undefined && !hasAddress(this.lan.addresses(), address)) await clock.sleep(LEASE_MS, signal);
     await this.leases.release(address, link);
+  }
+
+  /** For an address that an earlier daemon may have left on the host, and that a different member has taken since. */
+  async dropLeftover(address: string): Promise<void> {
+    const left = this.lan.addresses().find((one) => hasAddress([one], address));
+    if (left !== undefined) await this.lan.drop(left.link, address);
+  }
+
+  /** The announcement of the address ends the former hold, if its host still runs. */
+  private async displace(former: FloatingHolder, link: string, signal: AbortSignal): Promise<void> {
+    const { address } = former;
+    if (!this.holders.hasStaleRules(address) && (await this.probe(link, address, PROBE_MS)) !== undefined)
+      return clock.sleep(ABSENT_PAUSE_MS, signal);
+    if (!(await this.claim(address, link, former))) return;
+    // Its daemon may just have returned to a lease.
+    await clock.sleep(LEASE_MS, signal);
+    await this.leases.begin(address, link);
   }
 
   /** The former holder may have confirmed its quorum just before the claim. @throws Fault `conflict` if the address still answers */
@@ -71,6 +93,8 @@ export class FloatingClaims {
   private claim(address: string, link: string, former: FloatingHolder | undefined): Promise<boolean> {
     return this.store.transaction(async (tx) => {
       if (findHolder(tx, address)?.id !== former?.id) return false;
+      // The transaction may have waited for a quorum, which has brought the holder back.
+      if (former !== undefined && !this.holders.isAbandoned(address, link)) return false;
       putHolder(tx, { address, link, nodeId: this.thisMember.id, promisedMs: 0 });
       return true;
     });

@@ -14,16 +14,23 @@ import { Loop } from '../loop.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { LanOf } from '../networks/listeners/lan.port.js';
 import { StoreOf } from '../store.port.js';
-import { KERNEL_DELAY_MS, LEASE_MS, RENEW_MS, RESTART_MS, START_MS, WITHOUT_QUORUM_MS } from './lease-times.js';
+import { ABSENCE_MS } from '../healing/terms.js';
+import { type Peers, PeersOf } from '../member/peers.js';
+import { KERNEL_DELAY_MS, LEASE_MS, RENEW_MS, RESTART_MS, ROUTED_ABSENCE_MS, START_MS, WITHOUT_QUORUM_MS } from './lease-times.js';
 
 /** An unlimited hold is renewed only to put the address back if it was deleted from its interface. */
 const RENEW_UNLIMITED_MS = 20_000;
 
+/** Who could take an address over: `none` on the only server, `absent` before a stop that ends the quorum. */
+export type Rivals = 'present' | 'absent' | 'none';
+
 interface Hold {
   /** Empty for an address that is only announced by BGP. */
   readonly link: string;
-  /** The database has this member's promise of {@link UNLIMITED}, and no transaction is taking it back. */
-  isUnlimited: boolean;
+  /** Unless `present`, the database has this member's promise of {@link UNLIMITED}, and no transaction is taking it back. */
+  rivals: Rivals;
+  /** The end of the promise that this daemon has made for its absence. */
+  absentUntilMs?: number;
   /** When the host loses the address. Undefined until the first renewal: an earlier daemon may have left any lifetime. */
   untilMs: number | undefined;
   /** Of the last renewal. */
@@ -35,7 +42,8 @@ interface Hold {
  *
  * 1. The host has an address only until {@link LEASE_MS} after the member last asked for its quorum and then found itself as the holder.
  * 2. A longer hold is promised in the database before it begins, and the promise is taken back only after it has ended.
- * 3. A renewal writes nothing and starts no process.
+ * 3. Such a hold gives way when a different host has the address, also without the daemon.
+ * 4. A renewal writes nothing and starts no process.
  */
 @Injectable()
 export class FloatingLeases {
@@ -57,6 +65,7 @@ export class FloatingLeases {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @LanOf private readonly lan: Lan,
+    @PeersOf private readonly peers: Peers,
     @Log private readonly log: Log,
   ) {}
 
@@ -76,7 +85,7 @@ export class FloatingLeases {
 
   /** Call only when this member has the row, and the lease of the former holder is over. */
   begin(address: string, link: string): Promise<void> {
-    this.holds.set(address, { link, isUnlimited: false, untilMs: undefined });
+    this.holds.set(address, { link, rivals: 'present', untilMs: undefined });
     this.log.info({ address, link }, 'holding a floating address');
     return this.renewNow();
   }
@@ -97,18 +106,23 @@ export class FloatingLeases {
   }
 
   /** Whether {@link promise} has something to do. @param promisedMs As the database has it. */
-  needsPromise(address: string, isUnlimited: boolean, promisedMs: number): boolean {
-    return this.holds.get(address)?.isUnlimited !== isUnlimited || promisedMs !== (isUnlimited ? UNLIMITED : 0);
+  needsPromise(address: string, rivals: Rivals, promisedMs: number): boolean {
+    return this.holds.get(address)?.rivals !== rivals || promisedMs !== (rivals === 'present' ? 0 : UNLIMITED);
   }
 
   /** Makes a hold independent of the quorum, or dependent on it again. @throws Fault `unavailable` without a quorum */
-  async promise(address: string, isUnlimited: boolean): Promise<void> {
+  async promise(address: string, rivals: Rivals): Promise<void> {
     const hold = this.holds.get(address);
     if (hold === undefined) return;
-    if (isUnlimited) hold.isUnlimited = (await this.storePromise([address], UNLIMITED)).length > 0;
-    else hold.isUnlimited = false;
+    if (rivals !== 'present') {
+      if ((await this.storePromise([address], UNLIMITED)).length === 0) return;
+      hold.rivals = rivals;
+      // The quorum may not last until a renewal.
+      return this.extend(address, Infinity);
+    }
+    hold.rivals = rivals;
     await this.renewNow();
-    if (isUnlimited || hold.failure !== undefined) return;
+    if (hold.absentUntilMs !== undefined || hold.failure !== undefined) return;
     if (!Number.isFinite(hold.untilMs)) throw new Fault('unavailable', 'The hold stays as it is until this member has a quorum');
     await this.storePromise([address], 0);
   }
@@ -126,18 +140,37 @@ export class FloatingLeases {
     for (const { address, link } of present) if (link !== '' && promised.includes(address)) await this.lan.hold(link, address, untilMs);
   }
 
-  /** Leaves the addresses on the host until the next daemon has started. */
+  /** Keeps the addresses on the host until the next daemon has started. @throws Fault `unavailable` without a quorum */
+  async promiseAbsence(): Promise<void> {
+    const limited = [...this.holds].filter(([, { rivals }]) => rivals !== 'none');
+    for (const promisedMs of new Set(limited.map(([, hold]) => this.absenceMsOf(hold)))) {
+      const group = new Map(limited.filter(([, hold]) => this.absenceMsOf(hold) === promisedMs));
+      const untilMs = monotonicMs() + promisedMs - KERNEL_DELAY_MS;
+      const promised = await this.storePromise([...group.keys()], promisedMs);
+      for (const [address, hold] of group) {
+        if (!promised.includes(address)) continue;
+        hold.rivals = 'present';
+        hold.absentUntilMs = untilMs;
+        await this.extend(address, untilMs);
+      }
+    }
+  }
+
+  /** The promise counts from here, if the member still has its quorum. */
   async stop(): Promise<void> {
-    const limited = this.addresses.filter((address) => this.holds.get(address)?.isUnlimited === false);
-    const untilMs = monotonicMs() + RESTART_MS - KERNEL_DELAY_MS;
     try {
-      const promised = limited.length === 0 ? [] : await this.storePromise(limited, RESTART_MS);
-      await this.renewals.stop();
-      for (const address of promised) await this.extend(address, untilMs);
+      await this.promiseAbsence();
+    } catch (error) {
+      if ([...this.holds.values()].some(({ untilMs = 0 }) => untilMs <= monotonicMs() + LEASE_MS)) throw error;
     } finally {
       await this.renewals.stop();
       await this.lan.close();
     }
+  }
+
+  private absenceMsOf({ link }: Hold): number {
+    if (!this.peers.gate.has('watchedAddresses')) return RESTART_MS;
+    return link === '' ? ROUTED_ABSENCE_MS : ABSENCE_MS;
   }
 
   /** @returns The addresses that are still this member's. */
@@ -161,8 +194,10 @@ export class FloatingLeases {
     if (!(await this.confirm())) return this.renewals.after(WITHOUT_QUORUM_MS);
     const own = new Set(this.store.readNow(listHolders).flatMap(({ address, nodeId }) => (nodeId === this.thisMember.id ? [address] : [])));
     await Promise.all(
-      [...this.holds].map(([address, { isUnlimited }]) =>
-        own.has(address) ? this.extend(address, isUnlimited ? Infinity : askedAtMs + LEASE_MS) : this.forget(address),
+      [...this.holds].map(([address, { rivals, absentUntilMs = 0 }]) =>
+        own.has(address)
+          ? this.extend(address, rivals === 'present' ? Math.max(absentUntilMs, askedAtMs + LEASE_MS) : Infinity)
+          : this.forget(address),
       ),
     );
     const isAtRest = [...this.holds.values()].every(({ untilMs }) => untilMs === Infinity);
@@ -185,8 +220,9 @@ export class FloatingLeases {
   private async extend(address: string, untilMs: number): Promise<void> {
     const hold = this.holds.get(address);
     if (hold === undefined) return;
+    const order = hold.rivals !== 'none' && untilMs > monotonicMs() + LEASE_MS ? 'watch' : 'hold';
     try {
-      if (hold.link === '' || (await this.lan.hold(hold.link, address, untilMs))) hold.untilMs = untilMs;
+      if (hold.link === '' || (await this.lan[order](hold.link, address, untilMs))) hold.untilMs = untilMs;
       hold.failure = undefined;
     } catch (error) {
       hold.failure = error as Error;

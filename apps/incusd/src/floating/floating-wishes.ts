@@ -13,9 +13,12 @@ import { type NetworkDrivers, NetworkDriversOf } from '../networks/network-drive
 import { ServerConfigService } from '../server/server-config.service.js';
 import { StoreOf } from '../store.port.js';
 import { ApiRules } from './api-rules.js';
+import type { Rivals } from './floating-leases.js';
 
 /** Reading the addresses of all interfaces is slow on a host with many instances. */
 const LINKS_AGE_MS = 10_000;
+/** While clients wait for the carrier to return. */
+const LOST_LINKS_AGE_MS = 400;
 
 /** An address that this member may hold. */
 export interface Wish {
@@ -33,6 +36,10 @@ export class FloatingWishes {
   /** Whether a target is on this member, by listen address. */
   private listeners: ReadonlyMap<string, boolean> | undefined;
   private links: { readonly all: readonly LinkAddress[]; readonly atMs: number } | undefined;
+  /** The interface that each address last had. */
+  private readonly lastLinks = new Map<string, string>();
+  /** The same for those that have none now. */
+  readonly lostLinks = new Map<string, string>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -58,16 +65,19 @@ export class FloatingWishes {
     return Boolean(this.listeners?.size) || Boolean(this.server.config()[API_ADDRESS_KEY]);
   }
 
-  /** No other member could take an address over, so a hold need not depend on the quorum. */
-  get isUnrivalled(): boolean {
+  /** If no other member could take an address over, a hold need not depend on the quorum. */
+  get rivals(): Rivals {
     const { id } = this.thisMember;
-    if (nodesNow(this.store).every((node) => node.id === id || node.state === 'pending' || isWitness(node))) return true;
+    if (nodesNow(this.store).every((node) => node.id === id || node.state === 'pending' || isWitness(node))) return 'none';
     const leaving = takingQuorumAlong(this.store);
-    return leaving.length > 0 && !leaving.includes(id);
+    return leaving.length > 0 && !leaving.includes(id) ? 'absent' : 'present';
   }
 
   now(): Map<string, Wish> {
     const wishes = new Map<string, Wish>();
+    const ageMs = this.lostLinks.size > 0 ? LOST_LINKS_AGE_MS : LINKS_AGE_MS;
+    if (monotonicMs() - (this.links?.atMs ?? 0) > ageMs) this.links = undefined;
+    this.lostLinks.clear();
     if (this.thisMember.id === 0 || this.thisMember.isWitness || this.thisMember.isEvacuated) return wishes;
     const listeners = (this.listeners ??= this.store.readNow((view) => this.readListeners(view)));
     const applied = new Set(listeners.size === 0 ? [] : [...this.drivers.values()].flatMap((driver) => driver.listenAddresses?.() ?? []));
@@ -78,6 +88,7 @@ export class FloatingWishes {
     const address = this.api.wanted?.address;
     const link = address && this.linkOf(address);
     if (address && link) wishes.set(address, { link, isReady: this.api.address === address, isPreferred: true });
+    for (const known of this.lastLinks.keys()) if (known !== address && !listeners.has(known)) this.lastLinks.delete(known);
     return wishes;
   }
 
@@ -96,9 +107,11 @@ export class FloatingWishes {
   }
 
   private linkOf(address: string): string | undefined {
-    if (this.links === undefined || monotonicMs() - this.links.atMs > LINKS_AGE_MS)
-      this.links = { all: this.lan.addresses(), atMs: monotonicMs() };
+    this.links ??= { all: this.lan.addresses(), atMs: monotonicMs() };
     const onLink = linkFor(this.links.all, address);
+    const last = this.lastLinks.get(address);
+    if (onLink !== undefined) this.lastLinks.set(address, onLink.link);
+    else if (last !== undefined) this.lostLinks.set(address, last);
     // The host has got it as its own address since.
     return onLink === undefined || formatIp(onLink.cidr.address) === address ? undefined : onLink.link;
   }

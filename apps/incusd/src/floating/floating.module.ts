@@ -8,10 +8,11 @@ import { FloatingLeases } from './floating-leases.js';
 import { FloatingWishes } from './floating-wishes.js';
 import { FloatingReconciler } from './floating.reconciler.js';
 import { FloatingController } from './floating.controller.js';
+import { FloatingHolders } from './floating-holders.js';
 
 @Module({
   imports: [NetworksModule, ServerModule],
   controllers: [FloatingController],
-  providers: [AddressTasks, ApiRules, FloatingClaims, FloatingLeases, FloatingReconciler, FloatingWishes],
+  providers: [AddressTasks, ApiRules, FloatingClaims, FloatingHolders, FloatingLeases, FloatingReconciler, FloatingWishes],
 })
 export class FloatingModule {}

@@ -12,12 +12,14 @@ import { clock } from '../clock.js';
 import type { Peers } from '../member/peers.js';
 import type { ThisMember } from '../member/this-member.js';
 import type { Report, WarningsService } from '../warnings/warnings.service.js';
+import { ABSENCE_MS } from '../healing/terms.js';
 import { AddressTasks } from './address-tasks.js';
 import { FloatingClaims } from './floating-claims.js';
 import { FloatingLeases } from './floating-leases.js';
 import type { FloatingWishes } from './floating-wishes.js';
 import { FloatingReconciler } from './floating.reconciler.js';
 import { LEASE_MS, RESTART_MS } from './lease-times.js';
+import { FloatingHolders } from './floating-holders.js';
 
 /** Two members on one database and one LAN, in virtual time. Every step checks that at most one has the address. */
 
@@ -29,6 +31,7 @@ let store: Store;
 let hosts: readonly [Host, Host];
 let isLanSplit: boolean;
 let hasStranger: boolean;
+let isUpgraded: boolean;
 
 class Host {
   untilMs = 0;
@@ -36,6 +39,9 @@ class Host {
   isHeard = true;
   isEligible = true;
   isUnrivalled = false;
+  isWatching = false;
+  isHung = false;
+  hasCarrier = true;
   probes = 0;
   warning: string | undefined;
   private daemon: FloatingReconciler | undefined;
@@ -51,30 +57,38 @@ class Host {
     const asked = <T>(work: () => Promise<T>): Promise<T> =>
       this.hasQuorum ? work() : Promise.reject(new Fault('unavailable', 'No quorum'));
     const own = {
-      log: { status: () => ({ role: 'follower', members: [] }), onStatus: () => () => undefined },
+      log: {
+        status: () => ({ role: 'follower', members: [], leader: this.hasQuorum ? 'witness' : undefined }),
+        onStatus: () => () => undefined,
+      },
       ...{ readNow: store.readNow.bind(store), watch: store.watch.bind(store), read: store.read.bind(store) },
       caughtUp: () => asked(async () => undefined),
       transaction: (work: Parameters<Store['transaction']>[0]) => asked(() => store.transaction(work)),
     } as unknown as Store;
     const member = { id: this.id } as ThisMember;
     const peers = {
-      gate: { has: () => true },
+      gate: { has: (feature: string) => isUpgraded || feature !== 'watchedAddresses' },
+      others: () => hosts.filter((host) => host !== this),
+      call: (host: Host) => (host.isHung ? Promise.reject(new Error('No answer')) : Promise.resolve()),
       find: (id: number) => hosts[id - 1],
       isStalled: () => false,
       isHeard: (host: Host) => host.isHeard,
-    };
+    } as unknown as Peers;
     const wishes = {
       ...{ self: this.id, hasCandidates: true, forget: () => undefined, api: { write: async () => undefined } },
-      now: () => new Map(this.isEligible ? [[ADDRESS, { link: 'eth0', isReady: true, isPreferred: this.id === 1 }]] : []),
+      now: () =>
+        new Map(this.isEligible && this.hasCarrier ? [[ADDRESS, { link: 'eth0', isReady: true, isPreferred: this.id === 1 }]] : []),
     } as unknown as FloatingWishes;
-    Object.defineProperty(wishes, 'isUnrivalled', { get: () => this.isUnrivalled });
+    Object.defineProperty(wishes, 'rivals', { get: () => (this.isUnrivalled ? 'absent' : 'present') });
+    Object.defineProperty(wishes, 'lostLinks', { get: () => new Map(this.hasCarrier ? [] : [[ADDRESS, 'eth0']]) });
     const warnings = { report: ({ message }: Report) => void (this.warning = message), resolve: () => void (this.warning = undefined) };
-    const leases = new FloatingLeases(own, member, this.lan, log);
+    const leases = new FloatingLeases(own, member, this.lan, peers, log);
+    const holders = new FloatingHolders(own, peers, log);
     const [claims, tasks] = [
-      new FloatingClaims(own, member, this.lan, leases),
+      new FloatingClaims(own, member, this.lan, holders, leases),
       new AddressTasks(member, warnings as unknown as WarningsService, log),
     ];
-    this.daemon = new FloatingReconciler(own, peers as unknown as Peers, wishes, leases, claims, tasks);
+    this.daemon = new FloatingReconciler(own, holders, wishes, leases, claims, tasks);
     this.daemon.prepare();
     setTimeout(() => this.daemon?.start(), ms);
   }
@@ -86,9 +100,17 @@ class Host {
     await passUntil(() => isStopped);
   }
 
+  private take(untilMs: number, isWatching: boolean): boolean {
+    for (const host of hosts) if (host.isWatching && !isLanSplit) host.untilMs = 0;
+    this.untilMs = untilMs;
+    this.isWatching = isWatching;
+    return true;
+  }
+
   private readonly lan: Lan = {
     addresses: () => (this.holds ? [{ link: 'eth0', cidr: parseSubnet(ADDRESS) as never, isEthernet: true }] : []),
-    hold: async (_link, _address, untilMs) => Boolean((this.untilMs = untilMs)),
+    hold: async (_link, _address, untilMs) => this.take(untilMs, false),
+    watch: async (_link, _address, untilMs) => this.take(untilMs, true),
     drop: async () => void (this.untilMs = 0),
     close: async () => undefined,
     probe: async (_link, _address, ms) => {
@@ -127,6 +149,7 @@ beforeEach(async () => {
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
   jest.spyOn(clock, 'sleep').mockImplementation((ms) => new Promise((resolve) => void setTimeout(resolve, ms)));
   [isLanSplit, hasStranger, hosts] = [false, false, [new Host(1), new Host(2)]];
+  isUpgraded = true;
   for (const host of hosts) host.start();
   await passUntil(() => hosts[0].holds);
 });
@@ -172,7 +195,8 @@ test('a silent holder keeps the address while it answers on the LAN, and loses i
   await passUntil(() => two.holds);
 });
 
-test('the address stays through a restart, and moves if the daemon does not come back', async () => {
+test('beside release 0.3.0 the address stays through a restart, and moves if the daemon does not come back', async () => {
+  isUpgraded = false;
   const [one, two] = hosts;
   await one.stop();
   [isLanSplit, one.isHeard] = [true, false];
@@ -190,7 +214,7 @@ test('a holder without a rival needs no quorum, and takes that promise back only
   const [one] = hosts;
   one.isUnrivalled = true;
   await passUntil(() => one.untilMs === Infinity);
-  [one.hasQuorum, one.isUnrivalled, one.isHeard, isLanSplit] = [false, false, false, true];
+  [one.hasQuorum, one.isUnrivalled, one.isHeard] = [false, false, false];
   await expectThroughout(2 * LEASE_MS, () => one.holds && promisedMs() === UNLIMITED);
   one.hasQuorum = one.isHeard = true;
   await passUntil(() => promisedMs() === 0);
@@ -206,4 +230,50 @@ test('an address that is given up moves without a lease, but not while a differe
   expect([one.warning, one.holds]).toEqual([`The host with MAC address 02:00:00:00:00:09 uses ${ADDRESS} on the LAN`, false]);
   hasStranger = false;
   await passUntil(() => one.holds && one.warning === undefined);
+});
+
+test('an absent daemon keeps the address until its host dies', async () => {
+  const [one, two] = hosts;
+  await one.stop();
+  one.isHeard = false;
+  await expectThroughout(RESTART_MS + 5_000, () => one.holds && promisedMs() === ABSENCE_MS);
+  one.untilMs = 0;
+  expect(await passUntil(() => two.holds)).toBeLessThan(5_000);
+});
+
+test('an unlimited promise ends with its host', async () => {
+  const [one, two] = hosts;
+  one.isUnrivalled = true;
+  await passUntil(() => one.untilMs === Infinity);
+  [one.hasQuorum, one.isHeard, one.untilMs] = [false, false, 0];
+  expect(await passUntil(() => two.holds)).toBeLessThan(5_000);
+});
+
+test('a host without a daemon loses the address when its rules are outdated', async () => {
+  const [one, two] = hosts;
+  await one.stop();
+  one.isHeard = false;
+  await store.transaction(async (tx) => {
+    tx.run("INSERT INTO networks (id, project_id, name, description) VALUES (1, 1, 'net0', '')");
+    tx.run("INSERT INTO networks_forwards (id, network_id, listen_address, description, ports) VALUES (1, 1, ?, '', '[]')", ADDRESS);
+  });
+  expect(await passUntil(() => two.holds)).toBeLessThan(5_000);
+});
+
+test('a holder whose main thread hangs loses the address, although its log is heard', async () => {
+  const [one, two] = hosts;
+  [one.isHung, one.hasQuorum] = [true, false];
+  expect(await passUntil(() => two.holds)).toBeLessThan(10_000);
+});
+
+test('after a reboot of the switch the same member holds the address at once', async () => {
+  const [one, two] = hosts;
+  const rows = store.readNow(listHolders);
+  for (const host of hosts) host.hasCarrier = host.hasQuorum = host.isHeard = false;
+  await expectThroughout(20_000, () => !two.holds);
+  two.hasCarrier = two.hasQuorum = two.isHeard = true;
+  await expectThroughout(1_500, () => !two.holds);
+  one.hasCarrier = one.hasQuorum = one.isHeard = true;
+  expect(await passUntil(() => one.holds)).toBeLessThan(500);
+  expect(store.readNow(listHolders)).toEqual(rows);
 });

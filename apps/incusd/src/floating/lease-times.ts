@@ -3,7 +3,9 @@
 /** A hold ends this long after its member last asked for its quorum. The kernel counts whole seconds, which leaves half of one spare. */
 export const LEASE_MS = 2_500;
 export const RENEW_MS = 500;
-/** What a daemon that stops promises for its successor process. */
+/** What a daemon that stops promises for an address of BGP. Routers keep its routes for only 120 seconds. */
+export const ROUTED_ABSENCE_MS = 100_000;
+/** What it promises for its successor process while the cluster has a member of release 0.3.0. */
 export const RESTART_MS = 30_000;
 /** What that process promises once more, for its start. */
 export const START_MS = 60_000;
