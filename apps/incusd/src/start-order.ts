@@ -129,6 +129,7 @@ import { StackRecovery } from './stacks/stack-recovery.js';
 import { StallWatch } from './health/facts/stall-watch.js';
 import { AnnouncedRestart } from './healing/announced-restart.js';
 import { FrozenGuests } from './healing/frozen-guests.js';
+import { NicMtusReconciler } from './instances/update/nic-mtus.reconciler.js';
 
 interface Stopping extends StopRequest {
   /** How long running operations may take when only the daemon stops. */
@@ -271,6 +272,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(VolumeSurrender),
     nest.get(ReplicasReconciler),
     nest.get(InstanceAclsReconciler),
+    nest.get(NicMtusReconciler),
     // It starts the reconciler of other firewalls, which stops below: at a shutdown those firewalls may stop before the guests.
     nest.get(InstanceNeeds),
     nest.get(DescriptionKeeper),
@@ -365,7 +367,9 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => void recoverStacks(nest, lifecycle).catch(logFailure('could not recover the interrupted updates of stacks')) },
     nest.get(OwnReboot),
     { stop: ({ host }) => (host ? shutdown.announce() : nest.get(AnnouncedRestart).announce()) },
-    { stop: ({ host }) => (host ? floating.leave() : undefined) },
+    {
+      stop: ({ host }) => (host ? floating.leave() : floating.stay().catch(logFailure('could not promise to keep the floating addresses'))),
+    },
   ];
 }
 

@@ -26,6 +26,3 @@ export const suspicionMsOf = (thresholdMs: number): number => thresholdMs * 0.15
 
 /** By then after it was fenced, by anybody's clock, a member runs none of them any more. */
 export const fencedByMs = (leaseMs: number): number => leaseMs * (1 + CLOCK_ERROR) + ENDING_MS;
-
-/** A member that stops in order keeps its guests and its floating addresses for so long. */
-export const ABSENCE_MS = 15 * 60_000;

@@ -191,6 +191,7 @@ import { InstancePlanController } from './instance-plan.controller.js';
 import { MovePreviews } from './migration/move/move-previews.js';
 import { InstanceReplacement } from './in-place/instance-replacement.js';
 import { ReplacementPlanner } from './in-place/replacement-planner.js';
+import { NicMtusReconciler } from './update/nic-mtus.reconciler.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -225,6 +226,7 @@ import { ReplacementPlanner } from './in-place/replacement-planner.js';
   ],
   providers: [
     InstanceAclsReconciler,
+    NicMtusReconciler,
     InstanceImportService,
     ImportPlanner,
     GuestImportService,
