@@ -17,6 +17,7 @@ import { Credentials } from './facts/credentials.js';
 import { MemberSurvey } from './facts/member-survey.js';
 import { judge } from './judge.js';
 import { listNotificationTargets } from '@incus/db/repositories/server/notification-targets.repository.js';
+import { listenerFacts } from './facts/listener-facts.js';
 
 /** A report that also says what has become of an earlier finding. */
 export interface Look extends Pick<HealthReport, 'findings' | 'members'> {
@@ -61,6 +62,7 @@ export class HealthService {
       protection,
       replication: store.readNow((view) => describeAll(view, clock.nowMs())),
       breaches: store.readNow((view) => layoutOf(view)).breaches(),
+      listeners: store.readNow(listenerFacts),
       credentials: this.credentials.read(),
       notificationTargets: store.readNow(listNotificationTargets),
       warnings: store.readNow((view) => listWarnings(view, undefined)).filter(({ status }) => status === 'new'),

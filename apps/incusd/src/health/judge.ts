@@ -15,6 +15,7 @@ import { hasFailed } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
 import { lastingWarnings, warnings } from './checks/warnings.js';
 import { links } from './checks/links.js';
+import { addresses, targets } from './checks/listeners.js';
 
 /** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/clusters/health.md`. */
 const CHECKS: Readonly<Record<string, Check>> = {
@@ -32,6 +33,8 @@ const CHECKS: Readonly<Record<string, Check>> = {
   apply: unapplied,
   host: unrepaired,
   mesh: meshes,
+  address: addresses,
+  target: targets,
   replication,
   failover: failovers,
   placement,

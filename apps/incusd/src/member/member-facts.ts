@@ -105,6 +105,15 @@ export interface MeshFacts {
   readonly probeFailure?: string;
 }
 
+/** A floating address in a subnet of a member. */
+export interface AddressFacts {
+  readonly address: string;
+  readonly link: string;
+  readonly hasCarrier: boolean;
+  /** The kernel has it now. */
+  readonly isHeld: boolean;
+}
+
 export interface MemberFacts extends WorkloadFacts {
   /** The member's clock when it received the request and when it answered, in milliseconds since 1970. */
   readonly clock: { readonly receivedMs: number; readonly sentMs: number };
@@ -123,6 +132,8 @@ export interface MemberFacts extends WorkloadFacts {
   readonly host?: HostFacts;
   /** Absent before schema 24. */
   readonly meshes?: readonly MeshFacts[];
+  /** Absent before schema 25, and if the host did not answer in time. */
+  readonly addresses?: readonly AddressFacts[] | undefined;
   /** The disk of the database. */
   readonly disk: Probed<DiskFacts>;
 }

@@ -6,6 +6,7 @@ import type { Breach } from '@incus/scheduler/layout.js';
 import type { MemberFacts } from '../../member/member-facts.js';
 import type { RecentProtection } from '../../protection/protection.service.js';
 import type { BackupFacts } from './backup-facts.js';
+import type { ListenerFacts } from './listener-facts.js';
 
 export type Answer =
   | { readonly kind: 'facts'; readonly facts: MemberFacts; readonly askedMs: number; readonly answeredMs: number }
@@ -67,6 +68,7 @@ export interface ClusterFacts {
   readonly protection: RecentProtection;
   /** Required placement rules that do not hold. */
   readonly breaches: readonly Breach[];
+  readonly listeners?: readonly ListenerFacts[];
   readonly credentials: readonly Credential[];
   readonly notificationTargets?: readonly { readonly name: string; readonly error: string }[];
   /** Those that are neither acknowledged nor resolved. */

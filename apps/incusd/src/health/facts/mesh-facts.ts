@@ -9,13 +9,14 @@ import { isEncrypted } from '@incus/drivers/network/mesh/wireguard-plan.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { Settings } from '../../config/settings.js';
 import { within } from '../../deadline.js';
-import type { MeshFacts } from '../../member/member-facts.js';
+import type { AddressFacts, MeshFacts } from '../../member/member-facts.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { meshMembers } from '../../networks/mesh/stored-ports.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { NetworksHere } from '../../networks/state/networks-here.js';
 import { StoreOf } from '../../store.port.js';
 import { PROBE_MS } from './patience.js';
+import { addressFacts, listenerFacts } from './listener-facts.js';
 
 /** Tenants can have any number of networks. Those with the same ports and MTU take the same path. */
 const PROBED_MAX = 16;
@@ -46,6 +47,12 @@ export class MeshFactsReader {
       ...factsOf(plan),
       ...(typeof probes === 'string' ? { probeFailure: probes } : { probe: probes?.get(plan) }),
     }));
+  }
+
+  async addresses(): Promise<AddressFacts[] | undefined> {
+    if (this.settings.fake || this.thisMember.isWitness) return undefined;
+    const floating = this.store.readNow(listenerFacts).filter(({ floats }) => floats);
+    return within(PROBE_MS, addressFacts(floating.map(({ address }) => address)));
   }
 
   private async probe(plans: readonly MeshPlan[]): Promise<ReadonlyMap<MeshPlan, MeshProbe> | string> {

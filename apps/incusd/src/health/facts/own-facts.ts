@@ -30,12 +30,13 @@ export class OwnFacts {
   async read(): Promise<MemberFacts> {
     const receivedMs = clock.nowMs();
     const { service } = this.store.log;
-    const [isCurrent = false, disk, workload, host, meshes, etcd] = await Promise.all([
+    const [isCurrent = false, disk, workload, host, meshes, addresses, etcd] = await Promise.all([
       within(this.store.log.readBarrier(), PROBE_MS),
       this.disk.run('database', () => measureDisk(this.settings.paths.databases)),
       this.workload.read(),
       this.host.read(),
       this.meshes.read(),
+      this.meshes.addresses(),
       service?.inspect().then((state) => ({ ...state, certificates: service.certificates() })),
     ]);
     const { applied, commit, unapplied } = this.store.log.status();
@@ -45,6 +46,7 @@ export class OwnFacts {
       disk,
       host,
       meshes,
+      addresses,
       etcd,
       clockJumpMs,
       replica: { isCurrent, applied, commit, unapplied },
