@@ -7,8 +7,8 @@ import { SLOW_WORK } from '../../operations/slow-work.js';
 const SHORT = '3s';
 const LONG = '1m';
 const FREQUENT_MS = 5_000;
-/** More would wait for each other's slots. Each also costs CPU time and writes while its guest is idle. */
-const FREQUENT_COPIES_MAX = SLOW_WORK.replication.slots;
+/** The slots of one project: more copies would wait for each other. Each also costs CPU time and writes while its guest is idle. */
+const FREQUENT_COPIES_MAX = SLOW_WORK.replication.slots / 2;
 
 /** Chooses `replication.interval` for the instances of one request. */
 export class IntervalChoice {
