@@ -27,6 +27,7 @@ import { planDependentCopies } from '../../../storage/dependents/dependent-copie
 import { withFurtherDisks } from '../../../storage/core/dependent-rules.js';
 import { reportOutdated } from '../../devices/device-rules.js';
 import { HostPaths } from '../../devices/host-paths.js';
+import { rescueNics } from './rescue-nics.js';
 
 export interface CopyPlan extends NewInstancePlan {
   readonly source: CopySource;
@@ -72,7 +73,10 @@ export class CopyPlanner {
     const changed = Object.entries(post.devices).filter(([device, options]) => !isDeepStrictEqual(options, from.devices[device]));
     const own = {
       config: withOwnIdentity(view, given),
-      devices: withFurtherDisks({ before: from.devices, after: { ...stored, ...Object.fromEntries(changed) } }),
+      devices: withFurtherDisks({
+        before: from.devices,
+        after: { ...stored, ...Object.fromEntries(changed), ...rescueNics(source, post) },
+      }),
     };
     demandReferences(view, caller, project.name, { ...own, profiles: profileNames });
     const { type, architecture } = source.instance;

@@ -13,6 +13,7 @@ import type { Operation } from '../../../operations/operation.js';
 import { StoreOf } from '../../../store.port.js';
 import { MigrationSinkService } from '../server/migration-sink.service.js';
 import { copiedConfig, findSource, requireSameSource, sourceNameOf } from './copy-source.js';
+import { rescueNics } from './rescue-nics.js';
 
 /** The source answers as soon as it has looked the instance up. */
 const ANSWER_MS = 30_000;
@@ -63,7 +64,7 @@ export class MemberCopies {
       ...post,
       type: instance.type,
       config: { ...copiedConfig(from.config), ...post.config },
-      devices: { ...from.devices, ...post.devices },
+      devices: { ...from.devices, ...post.devices, ...rescueNics(found, post) },
       profiles: post.profiles ?? [...instance.profiles],
       source: {
         ...post.source,
