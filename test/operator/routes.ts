@@ -76,6 +76,10 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
   'The other members overrule a wrong clock, so there is none to accept': ['POST /1.0/x-clock/accept'],
   'Notification targets refer to no object': ['* /1.0/x-notification-targets*'],
   'It is an evacuation, a reboot and a restore, which the operator does itself': ['* /1.0/x-reboot', 'POST /1.0/x-host/reboot'],
+  'They need hosts that stay off; replication-power.test.ts has those': [
+    'POST /1.0/cluster/x-shutdown',
+    'POST /1.0/cluster/members/{name}/x-mark-off',
+  ],
   'They need a lost cluster or a second version': ['* /1.0/x-backup-recovery*', '* /1.0/x-upgrade/*'],
   'Operations end before the operator could name them; a kill interrupts them instead': ['DELETE /1.0/operations/{id}'],
 };

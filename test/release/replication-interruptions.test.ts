@@ -164,7 +164,7 @@ describe('a replicated instance', () => {
     const heir = otherThan(lost);
     const replicated = mark(lost, VOLUMES);
     await bed.eventually('replication', 'sync', 'c');
-    bed.ok('config', 'set', 'cluster.offline_threshold=11', 'cluster.healing_threshold=11');
+    bed.ok('config', 'set', 'cluster.offline_threshold=11', 'cluster.healing_threshold=11', 'cluster.cold_start_wait=0');
     await until(() => bed.value('SELECT count(*) FROM nodes_leases WHERE lease_ms > 0') === '3', WAIT_MS, 'the leases');
     const newer = mark(lost, VOLUMES);
     await bed.cluster.member(lost).crash();

@@ -161,6 +161,7 @@ test('snapshots that the copy lacked come back with the lost server, also if the
   pair.sh('web', 'rm /root/ledger /data/ledger');
   await pair.lose('m1', 'power loss');
   await pair.member('m2').launch();
+  pair.ok('config', 'set', 'cluster.cold_start_wait=0');
   await pair.untilRunsOn('m2', 'web');
   pair.ok('snapshot', 'create', 'web', 'daily');
   await pair.bringBack();

@@ -9,6 +9,8 @@ export type Phase = 'starting' | 'ready' | 'draining' | 'stopping';
 export interface StopRequest {
   readonly force: boolean;
   readonly host: boolean;
+  /** All members shut down, so nothing is evacuated. */
+  readonly isClusterWide?: boolean;
 }
 
 /** Clients of a daemon that starts wait this long for it before they hear so. */
@@ -98,8 +100,9 @@ export class Lifecycle {
    * one or a signal to the daemon ends the wait for {@link beforeHostStop}.
    */
   requestStop(request: StopRequest): boolean {
-    if (this.isPreparing) return (request.force || !request.host) && this.stop({ ...request, host: true });
-    const preparation = this.current === 'ready' && request.host && !request.force ? this.beforeHostStop() : undefined;
+    const mayPrepare = request.host && !request.force && request.isClusterWide !== true;
+    if (this.isPreparing) return !mayPrepare && this.stop({ ...request, host: true });
+    const preparation = this.current === 'ready' && mayPrepare ? this.beforeHostStop() : undefined;
     if (preparation === undefined) return this.stop(request);
     this.isPreparing = true;
     void preparation.then(() => this.stop(request));

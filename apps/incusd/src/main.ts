@@ -40,7 +40,8 @@ import { openMemberFormats } from './config/format-file.js';
 import { refuseForeignState } from './config/foreign-state.js';
 import { USAGE } from './usage.js';
 import { VERSION } from './config/version.js';
-import { startFeatures, stopFeatures } from './start-order.js';
+import { startFeatures, stopGuestsBeforeStart } from './start-order.js';
+import { stopFeatures } from './stop-steps.js';
 import { type MemberPhase, noteOf } from './member/presence.js';
 import { ShutdownEvacuation } from './evacuation/shutdown-evacuation.js';
 import { drain } from './drain.js';
@@ -192,7 +193,17 @@ async function runDaemon(given: Flags): Promise<void> {
   const { handedSocket: handed } = settings;
   await early.close();
   const socket = await listenUnix(settings.paths.socket, settings.group, handlers, { certificate, handed });
-  await majorityIsThere(store, lifecycle, log, handed === undefined ? 0 : QUEUED_PATIENCE_MS);
+  if (!(await majorityIsThere(store, lifecycle, log, handed === undefined ? 0 : QUEUED_PATIENCE_MS))) {
+    if (lifecycle.stopRequest.host) {
+      serviceManager.takesLong();
+      await stopGuestsBeforeStart(http.nest);
+    }
+    lifecycle.end();
+    await clock.sleep(LAST_REPLY_MS);
+    log.info('stopped while waiting for other members');
+    await store.close();
+    return output.exit(0);
+  }
   addressBook.caughtUp();
   store.readPatienceMs = START_PATIENCE_MS;
   await takeKeptContent(paths, { store, thisMember, identity, log });
@@ -262,24 +273,24 @@ async function runDaemon(given: Flags): Promise<void> {
   output.exit(0);
 }
 
-/** What features begin with has to be right: a member that starts first waits for the others, and answers 503 meanwhile. */
-async function majorityIsThere(store: Store, lifecycle: Lifecycle, log: Log, lateAfterMs: number): Promise<void> {
+/**
+ * What features begin with has to be right: a member that starts first waits for the others, and answers 503 meanwhile.
+ * @returns False if the daemon is asked to stop first.
+ */
+async function majorityIsThere(store: Store, lifecycle: Lifecycle, log: Log, lateAfterMs: number): Promise<boolean> {
   const lateAtMs = performance.now() + lateAfterMs;
   for (let isTold = false; ; isTold = true) {
     try {
       await store.caughtUp(MAJORITY_MS);
       lifecycle.waitingFor = '';
-      return;
+      return true;
     } catch (error) {
       if (!(error instanceof Fault) || error.kind !== 'unavailable') throw error;
       lifecycle.waitingFor = `${error.message.replace(`${CLUSTER_NOT_ASKED}: `, '')}. Waiting for a majority`;
       if (performance.now() >= lateAtMs) lifecycle.startsLate();
       if (!isTold && lifecycle.objection() === undefined) log.warn({ err: error }, 'waiting for other members');
     }
-    if (!lifecycle.stopping.aborted) continue;
-    log.info('stopped while waiting for other members');
-    await store.close();
-    output.exit(0);
+    if (lifecycle.stopping.aborted) return false;
   }
 }
 

@@ -1,5 +1,5 @@
 import type { INestApplication } from '@nestjs/common';
-import { lanes } from '@incus/drivers/host/lanes/lanes.js';
+import type { Store } from '@incus/db/store/store.js';
 import { FailedJoinSweeper } from './cluster/join/failed-joins.js';
 import { OpenFgaTuples } from './identity/openfga/openfga-tuples.service.js';
 import { type AuditTrail, AuditTrailOf } from './audit/audit-trail.js';
@@ -55,7 +55,7 @@ import { InterruptedUpdates } from './instances/startup/interrupted-updates.js';
 import { InstanceRecovery } from './instances/startup/instance-recovery.js';
 import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-kind.js';
 import { until, within } from './deadline.js';
-import { Lifecycle, LifecycleOf, type StopRequest } from './lifecycle.js';
+import { Lifecycle, LifecycleOf } from './lifecycle.js';
 import { Log } from './log.js';
 import { IdleHeap } from './idle-heap.js';
 import { DaemonMetrics } from './metrics/daemon-metrics.js';
@@ -130,49 +130,30 @@ import { StallWatch } from './health/facts/stall-watch.js';
 import { AnnouncedRestart } from './healing/announced-restart.js';
 import { FrozenGuests } from './healing/frozen-guests.js';
 import { NicMtusReconciler } from './instances/update/nic-mtus.reconciler.js';
+import { type Features, type Step, whileQuorumLasts } from './stop-steps.js';
+import { StoreOf } from './store.port.js';
+import { ColdStart } from './healing/cold-start.js';
+import { OffMembers } from './healing/off-members.js';
+import { OwnShutdown } from './reboots/own-shutdown.js';
+import { OwnLease } from './healing/own-lease.js';
 
-interface Stopping extends StopRequest {
-  /** How long running operations may take when only the daemon stops. */
-  readonly drainMs: number;
-}
-
-interface Step {
-  /** Its stop at a shutdown of the host may take long, and ends by itself. */
-  readonly hasOwnDeadline?: true;
-  start?(): Promise<void> | void;
-  stop?(request: Stopping): Promise<void> | void;
-}
-
-/** The features of a running daemon. */
-export interface Features {
-  readonly steps: readonly Step[];
-  readonly log: Log;
-}
+/** For the rebalancer to undo a move that the stop has cancelled. */
+const CANCELLED_MOVE_MS = 20_000;
 
 export async function startFeatures(nest: INestApplication, handlers: Handlers): Promise<Features> {
   const steps = stepsOf(nest, handlers);
   for (const step of steps) await step.start?.();
-  return { steps, log: nest.get<Log>(Log.token) };
+  return { steps, store: nest.get<Store>(StoreOf.token), log: nest.get<Log>(Log.token) };
 }
 
-/** A stop should end within a minute, of which the wait for clients may take half. */
-const STOP_MS = 20_000;
-const LATE_STEP_MS = 500;
-
-const hasStalledDisk = (): boolean => lanes.silent.some(({ state, kind }) => state === 'stalled' && kind !== 'guest');
-
-/**
- * A step may wait for storage that does not answer. It is then left behind: the next start recovers its work as after a crash.
- * A shutdown of the host has that limit only while a disk is stalled, and not for the steps that wait for guests and operations.
- */
-export async function stopFeatures({ steps, log }: Features, request: StopRequest, drainMs: number): Promise<void> {
-  const deadlineMs = performance.now() + STOP_MS;
-  for (const step of steps.toReversed()) {
-    const stopped = Promise.resolve(step.stop?.({ ...request, drainMs })).then(() => true);
-    let isDone = await within(request.host ? STOP_MS : Math.max(LATE_STEP_MS, deadlineMs - performance.now()), stopped);
-    while (isDone === undefined && request.host && (step.hasOwnDeadline || !hasStalledDisk())) isDone = await within(STOP_MS, stopped);
-    if (isDone === undefined) log.warn({ step: step.constructor.name }, 'stopping without waiting longer for background work');
-  }
+/** For a host that shuts down while its daemon still waits for a quorum. The guests of the previous daemon may be running. */
+export async function stopGuestsBeforeStart(nest: INestApplication): Promise<void> {
+  nest.get(InstanceRuntime).isHostStopping = true;
+  nest.get(FrozenGuests).findFrozen();
+  await nest.get(InstanceRecovery).findGuests();
+  await nest.get(InstanceAutostart).stopAll();
+  nest.get(OwnLease).endDeputy();
+  await nest.get(HostWatchdog).stop({ host: true });
 }
 
 /** Steps start from the top and stop from the bottom, so each one can rely on those above it for its whole life. */
@@ -196,7 +177,9 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const rebalancer = nest.get(RebalanceScheduler);
   const floating = nest.get(FloatingReconciler);
   const shutdown = nest.get(OrderlyShutdown);
+  const clusterShutdown = nest.get(OwnShutdown);
   return [
+    { title: 'power-off', hasOwnDeadline: true, stop: ({ host }) => (host ? clusterShutdown.powerOffIfAsked() : undefined) },
     nest.get(LeaseKeeper),
     { start: () => floating.prepare() },
     shutdown,
@@ -215,7 +198,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(OpenFgaTuples),
     nest.get(AuditWebhook),
     // Apart from its start: the steps below report warnings until they stop, and this waits until those are stored.
-    { stop: () => warnings.stop() },
+    { title: 'warnings', stop: () => warnings.stop() },
     // Early, because the first `GET /1.0` needs the same probes.
     { start: () => void autostart.warnOfObstacles().catch(logFailure('could not probe the instance drivers')) },
 
@@ -265,6 +248,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => nest.get(LeaseKeeper).relieve() },
     { start: () => nest.get(GuestLeases).watchGuests() },
     nest.get(AnnouncedRestart),
+    nest.get(OffMembers),
     nest.get(LeaseRenewer),
     nest.get(FrozenGuests),
     nest.get(StalledLease),
@@ -292,6 +276,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       stop: ({ host }) => bgp.close(host ? ERRORS.shutdown : undefined),
     },
     {
+      title: 'floating addresses',
       start() {
         https.isForeign = (address) => floating.isFloating(address);
         nest.get(FloatingLeases).onLapse = (isLapsed) => nest.get(BgpPrefixes).setLapsed(isLapsed);
@@ -316,16 +301,23 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
 
     // The steps below stop while the API is still served.
     {
-      hasOwnDeadline: true,
+      title: 'networks',
+      needsNoQuorum: true,
       async stop({ host }) {
-        if (host) {
-          nest.get(InstanceRuntime).isHostStopping = true;
-          await autostart.stopAll();
-          await shutdown.sendLastUpdates(server.shutdownPatienceMs);
-          await nest.get(NetworksReconciler).shutdown();
-        }
+        if (host) await nest.get(NetworksReconciler).shutdown();
         // At once: it must not bring up networks that were just shut down.
         overlays.stop();
+      },
+    },
+    {
+      title: 'instances',
+      hasOwnDeadline: true,
+      async stop({ host }) {
+        if (!host) return;
+        nest.get(InstanceRuntime).isHostStopping = true;
+        const notStopped = await autostart.stopAll();
+        const notUpdated = await shutdown.sendLastUpdates(server.shutdownPatienceMs);
+        await clusterShutdown.awaitOthers([...notStopped, ...notUpdated]);
       },
     },
     { stop: () => nest.get(FirewallsReconciler).stop() },
@@ -340,6 +332,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ChangeRecordSweeper),
     nest.get(EvacuationService),
     {
+      title: 'operations',
       start: () => rebalancer.start(),
       hasOwnDeadline: true,
       async stop({ host, force, drainMs }) {
@@ -347,17 +340,20 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
         const rebalanced = rebalancer.stop();
         // A host shutdown can wait for running operations. A restart of the daemon should not have to.
         const patienceMs = host ? server.shutdownPatienceMs : drainMs;
-        await nest.get(OperationsService).drain(force ? 0 : patienceMs);
-        await rebalanced;
+        const operations = nest.get(OperationsService);
+        const drained = operations.drain(force ? 0 : patienceMs).then(() => within(CANCELLED_MOVE_MS, rebalanced));
+        if (!(await whileQuorumLasts(nest.get<Store>(StoreOf.token), drained))) await operations.drain(0);
       },
     },
     nest.get(UnhealthyRestarts),
     { stop: () => nest.get(PolicyRestarts).stop() },
     nest.get(BackupScheduler),
+    nest.get(ColdStart),
     nest.get(HealingService),
     nest.get(SilentPools),
     nest.get(OperationHistory),
     nest.get(Notifier),
+    clusterShutdown,
     { start: () => nest.get(InterruptedUpdates).startAgain(lifecycle.stopping) },
     { start: () => nest.get(LatePools).start(lifecycle.stopping, (pool) => nest.get(DaemonStorageService).followPool(pool)) },
     {
@@ -366,8 +362,16 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     },
     { start: () => void recoverStacks(nest, lifecycle).catch(logFailure('could not recover the interrupted updates of stacks')) },
     nest.get(OwnReboot),
-    { stop: ({ host }) => (host ? shutdown.announce() : nest.get(AnnouncedRestart).announce()) },
     {
+      title: 'announcement',
+      async stop({ host }) {
+        const restart = nest.get(AnnouncedRestart);
+        if (!host) await restart.announce();
+        else if (await shutdown.announce()) await restart.untilPrepared();
+      },
+    },
+    {
+      title: 'handover of floating addresses',
       stop: ({ host }) => (host ? floating.leave() : floating.stay().catch(logFailure('could not promise to keep the floating addresses'))),
     },
   ];

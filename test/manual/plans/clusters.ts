@@ -6,6 +6,7 @@ const FILE = { FILE: 'echo $LAB/exported.db' };
 const THREE_VOTERS = `eventually 'incus cluster list -f csv | grep -cE "database(-leader)?(.?,|$)" | has 3'`;
 const HELLO = 'has hello <$OUTPUT';
 const BOTH_PROTECTED = `eventually 'incus replication list | grep CURRENT | grep -c AUTOMATIC | has 2'`;
+const SAVED = { 'failover-DATE-TIME': 'cat $LAB/snapshot' };
 const ALL_RUN = `eventually 'incus list -f csv -c s | grep -c RUNNING | has 3'`;
 
 export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
@@ -56,6 +57,42 @@ export const CLUSTER_PLANS: Readonly<Record<string, Plan>> = {
         before: `on two power_on; ${BOTH_PROTECTED}`,
         after: 'incus list db -f csv -c sL | has RUNNING,two',
       },
+    ],
+  },
+  'docs/protection/shutdowns.md': {
+    setup: `minimal_server; form_cluster two three; ${THREE_VOTERS}
+      incus network create net0 --type=mesh ipv4.address=10.50.0.1/24; incus profile device set default eth0 network=net0
+      incus launch debian web --target one --device eth0,ipv4.address=10.50.0.10
+      incus storage volume create default data --target one; incus storage volume attach default data web /srv
+      incus config set web replication.members=one,two replication.interval=1h; incus replication sync web`,
+    steps: [
+      {
+        at: 'incus cluster shutdown',
+        input: YES,
+        after: `grep -c ': stopped$' $OUTPUT | has 3
+          for name in one two three; do on $name 'eventually "test ! -e /proc/$(</run/incusd.pid)"'; done
+          for name in one two three; do on $name spawn_daemon; done
+          eventually 'incus list web -f csv -c sL | has RUNNING,one'
+          incus config set cluster.healing_threshold=15 cluster.offline_threshold=15
+          eventually 'incus replication sync web && incus protection list | has AUTOMATIC'`,
+      },
+      {
+        at: 'incus protection list',
+        on: ['two'],
+        before: `echo newest | incus file push - web/srv/orders
+          on one power_off; for name in two three; do on $name 'signal_daemon KILL; spawn_daemon'; done
+          eventually 'incus protection list -f csv | has "cold start"'`,
+      },
+      { at: 'incus cluster mark-off', input: YES, after: `eventually 'incus list web -f csv -c sL | has RUNNING,two'` },
+      {
+        at: 'incus snapshot list',
+        before: `on one power_on; eventually 'incus replication list | has CURRENT'; incus snapshot list web -f csv -c n >$LAB/snapshot`,
+      },
+      { at: 'incus copy', words: SAVED },
+      { at: 'incus storage volume copy', words: SAVED },
+      { at: 'incus file pull', after: 'has newest <orders' },
+      { at: 'incus snapshot delete', words: SAVED },
+      { at: 'incus storage volume snapshot delete', words: SAVED },
     ],
   },
   // The disk is not full here: test/system/full-disk-runbook.test.ts fills one.

@@ -81,6 +81,8 @@ export interface Settings {
   readonly upgradeCommand: string;
   /** The shell command that reboots the host; empty if root has set none. */
   readonly rebootCommand: string;
+  /** The same for `incus cluster shutdown --power-off`. */
+  readonly powerOffCommand: string;
 }
 export const Settings = port('Settings');
 
@@ -147,6 +149,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
     handed: handedDescriptors(environment),
     restartPatienceMs: restartSeconds(environment['INCUS_RESTART_TIMEOUT'] || '20') * 1000,
     upgradeCommand: environment['INCUS_UPGRADE_COMMAND'] ?? '',
+    powerOffCommand: environment['INCUS_POWEROFF_COMMAND'] ?? '',
     rebootCommand: environment['INCUS_REBOOT_COMMAND'] ?? '',
   };
 }

@@ -20,7 +20,7 @@ import { ABSENCE_MS } from './terms.js';
 const CLUSTER_MS = 5_000;
 const LOOK_MS = 50;
 
-const needsQuorum = (view: View): boolean => hasLeases(view) || listHolders(view).length > 0;
+export const needsQuorum = (view: View): boolean => hasLeases(view) || listHolders(view).length > 0;
 
 /** Lets guests and floating addresses outlast a stop of this daemon that ends the quorum. */
 @Injectable()
@@ -46,6 +46,11 @@ export class AnnouncedRestart {
     const recorded = patiently(() => this.store.transaction(async (tx) => beginRestart(tx, id))).then(() => '', messageOf);
     const reason = (await within(CLUSTER_MS, recorded)) ?? 'it has no quorum';
     if (reason !== '') return this.log.warn({ reason }, 'could not tell the cluster that this daemon stops');
+    await this.untilPrepared();
+  }
+
+  /** Call after an announcement, also that of a host. If the quorum ends with this member, the others need a moment for their promises. */
+  async untilPrepared(): Promise<void> {
     if (!(await until(() => this.isPrepared, CLUSTER_MS, LOOK_MS)))
       this.log.warn('the quorum ends with this daemon, and instances or floating addresses still depend on it');
   }
@@ -55,7 +60,9 @@ export class AnnouncedRestart {
     if (leaving.length === 0) return true;
     const own = readLease(this.settings.paths.run);
     if (own !== undefined && own.untilNs < process.hrtime.bigint() + nsOf(ABSENCE_MS / 2)) return false;
-    return this.peers.reachable().every(({ id }) => this.store.readNow((view) => outlastsQuorum(view, id, leaving.includes(id))));
+    // A member that has said goodbye may still have slow guests to stop.
+    const running = this.peers.others().filter((node) => this.peers.isReachable(node) || this.peers.hasLeft(node.identity?.member ?? ''));
+    return running.every(({ id }) => this.store.readNow((view) => outlastsQuorum(view, id, leaving.includes(id))));
   }
 }
 

@@ -1,13 +1,13 @@
 import { pastMs } from '@incus/base/clock.js';
 import { REPLICATION_MAX_AGE } from '@incus/api/instances/replication.js';
 import { replicationIntervalMs, replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
-import { findFinalMarks } from '@incus/db/repositories/cluster/nodes-shutdowns.repository.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { completeCopies, isFinal, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Labelled, Layout } from '@incus/scheduler/layout.js';
+import { whyOwnerIsAwaited } from './absent-owner.js';
 
 /** The members whose complete copy is still wanted, newest copy first. */
 export const holdersOf = (plan: ReplicationPlan): NodeRecord[] =>
@@ -22,11 +22,10 @@ export function lossMs(view: View, plan: ReplicationPlan, nodeId: number, lostAt
 
 /** Why healing must not start the copy on a member without asking. */
 export function needsConsent(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): string | undefined {
-  const { expandedConfig, nodeId: owner } = plan.instance;
-  const [copy, finalMarks] = [completeCopies(plan).find((one) => one.nodeId === nodeId), findFinalMarks(view, owner)];
-  if (finalMarks?.includes(copy?.mark ?? '') === false) return 'its copy lacks what the instance wrote before an orderly shutdown';
-  const isOld = lossMs(view, plan, nodeId, lostAtMs) > replicationMaxAgeMs(expandedConfig);
-  return isOld ? `its copy is older than ${REPLICATION_MAX_AGE}` : undefined;
+  const { instance } = plan;
+  const awaited = whyOwnerIsAwaited(view, instance, completeCopies(plan).find((one) => one.nodeId === nodeId)?.mark ?? '');
+  const isOld = lossMs(view, plan, nodeId, lostAtMs) > replicationMaxAgeMs(instance.expandedConfig);
+  return isOld ? `its copy is older than ${REPLICATION_MAX_AGE}` : awaited;
 }
 
 /**

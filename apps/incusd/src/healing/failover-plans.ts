@@ -3,7 +3,7 @@ import { publicMessageOf } from '@incus/base/fault.js';
 import type { FailoverProtection } from '@incus/api/cluster/protection.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { isExempt } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
-import { EXEMPT, findFence, findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { EXEMPT, findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
@@ -30,7 +30,8 @@ import { holdersOf, lossMs, needsConsent } from './copy-holders.js';
 import { Failovers } from './failovers.js';
 import { MemberHealing, targetOf } from './member-healing.js';
 import { sharedInstances } from './shared-roots.js';
-import { healingThresholdMs } from './terms.js';
+import { ABSENCE_MS, fencedByMs, healingThresholdMs } from './terms.js';
+import { leaseToAwaitMs, markOffAdvice } from './absent-owner.js';
 
 export const noFailover = (status: 'blocked' | 'none', reason: string): FailoverProtection => ({
   ...{ status, reason, member: '', loses_seconds: null, proven_at: null },
@@ -80,7 +81,19 @@ export class FailoverPlans {
     }
     for (const [id, one] of found)
       if (one.status === 'automatic' && this.isStartProtected(id)) found.set(id, { ...one, reason: STAYS_STOPPED });
+    const delay = this.delayOf(node);
+    for (const [id, one] of found) if (one.status === 'automatic' && delay !== undefined) found.set(id, { ...one, reason: delay });
     return found;
+  }
+
+  private delayOf(node: NodeRecord): string | undefined {
+    const leaseMs = this.store.readNow((view) => leaseToAwaitMs(view, node.id)) ?? 0;
+    if (leaseMs < ABSENCE_MS || !this.mayBeOff(node)) return undefined;
+    return `Healing waits up to ${Math.ceil(fencedByMs(leaseMs) / 60_000)} minutes for the lease of ${quote(node.name)}. ${markOffAdvice(node.name)}`;
+  }
+
+  private mayBeOff(node: NodeRecord): boolean {
+    return !this.peers.isHostUp(node) && this.peers.cutFrom(node).length === 0;
   }
 
   private isStartProtected(id: number): boolean {
@@ -101,8 +114,9 @@ export class FailoverPlans {
       const remedy = away.length === 0 ? 'Add a third member' : this.remedyFor(away);
       return noFailover('blocked', `The cluster would have no quorum without ${name}. ${remedy}`);
     }
-    const hasLease = this.store.readNow((view) => findLeaseMs(view, node.id)) !== undefined;
-    return hasLease ? undefined : noFailover('blocked', `Member ${name} has no lease, so nothing proves that its instances have stopped`);
+    if (this.store.readNow((view) => leaseToAwaitMs(view, node.id)) !== undefined) return undefined;
+    const advice = this.mayBeOff(node) ? `. ${markOffAdvice(node.name)}` : '';
+    return noFailover('blocked', `Member ${name} has no lease, so nothing proves that its instances have stopped${advice}`);
   }
 
   private remedyFor(away: readonly NodeRecord[]): string {

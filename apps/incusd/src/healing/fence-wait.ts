@@ -2,25 +2,20 @@ import { randomUUID } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import {
-  type FenceRecord,
-  finalizeFence,
-  findFence,
-  findLeaseMs,
-  putFence,
-} from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { type FenceRecord, finalizeFence, findFence, putFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
 import { StoreOf } from '../store.port.js';
 import { fencedByMs } from './terms.js';
+import { leaseToAwaitMs, markOffAdvice } from './absent-owner.js';
 
 /** @throws Fault `conflict` for a member that has promised nothing */
 export function requireLeaseMs(view: View, { id, name }: NodeRecord): number {
-  const leaseMs = findLeaseMs(view, id);
+  const leaseMs = leaseToAwaitMs(view, id);
   if (leaseMs !== undefined) return leaseMs;
   throw conflict(
-    `Cluster member ${quote(name)} does not answer and may still run the instance: it has no lease, because cluster.healing_threshold was not set. Bring it back, or turn it off and run "incus cluster remove --force ${name}", which keeps its replicated instances`,
+    `Cluster member ${quote(name)} does not answer and may still run the instance: it has no lease, because cluster.healing_threshold was not set or the quorum was about to end. ${markOffAdvice(name)}. If it is gone for good, run "incus cluster remove --force ${name}", which keeps its replicated instances`,
   );
 }
 

@@ -39,6 +39,11 @@ export class FrozenGuests {
     this.loop.every(rounds(this.store, ROUND_MS));
   }
 
+  /** In place of {@link start}, for a daemon that shuts down before it has a quorum. */
+  findFrozen(): void {
+    if (readLease(this.runDir)?.state === 'expired') this.follow();
+  }
+
   stop(): Promise<void> {
     return this.loop.stop();
   }

@@ -35,12 +35,16 @@ import { FrozenGuests } from './frozen-guests.js';
 import { LeaseConfirmations } from './lease-confirmations.js';
 import { LeaseDeputy } from './lease-deputy.js';
 import { OwnLease } from './own-lease.js';
+import { ColdStart } from './cold-start.js';
+import { OffMembers } from './off-members.js';
+import { OffMembersController } from './off-members.controller.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ReplicationModule, ServerModule, StorageModule],
-  controllers: [FailoverController, LeasesController, PoolAnswersController],
+  controllers: [FailoverController, LeasesController, OffMembersController, PoolAnswersController],
   providers: [
     AnnouncedRestart,
+    ColdStart,
     FailoverPlans,
     Failovers,
     ManualFailover,
@@ -58,6 +62,7 @@ import { OwnLease } from './own-lease.js';
     LeaseRenewer,
     LeaseExemptionsReconciler,
     MemberHealing,
+    OffMembers,
     OrderlyShutdown,
     OwnLease,
     PoolEvacuation,

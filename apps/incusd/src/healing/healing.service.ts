@@ -4,6 +4,7 @@ import { findFence, findLeaseMs, putFence, putTentativeFence } from '@incus/db/r
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { isDeclaredOff } from '@incus/db/repositories/cluster/nodes-declared-off.repository.js';
 import { clock } from '../clock.js';
 import { Loop } from '../loop.js';
 import { type Peers, PeersOf } from '../member/peers.js';
@@ -15,6 +16,8 @@ import { sharedInstances } from './shared-roots.js';
 import { fencedByMs, healingThresholdMs, suspicionMsOf } from './terms.js';
 import { healable } from './failovers.js';
 import { StalledMembers } from './stalled-members.js';
+import { ColdStart } from './cold-start.js';
+import { leaseToAwaitMs } from './absent-owner.js';
 
 const ROUND_MS = 500;
 /** What found no place is tried again, in milliseconds. */
@@ -41,12 +44,15 @@ export class HealingService {
     @PeersOf private readonly peers: Peers,
     @Inject(MemberHealing) private readonly healing: MemberHealing,
     @Inject(StalledMembers) private readonly stalled: StalledMembers,
+    @Inject(ColdStart) private readonly coldStart: ColdStart,
     @Log private readonly log: Log,
   ) {}
 
   start(): void {
     this.loop.every(rounds(this.store, ROUND_MS));
     this.unwatch = this.store.watch(({ changes }) => {
+      for (const { table, before, after } of changes)
+        if (table === 'nodes_awaited' || table === 'nodes_declared_off') this.retryNow(Number((after ?? before)?.['node_id']));
       for (const { table, before, after } of changes)
         if (table === 'nodes_fences' && after === undefined) this.welcome(Number(before?.['node_id']));
     });
@@ -55,6 +61,10 @@ export class HealingService {
   async stop(): Promise<void> {
     this.unwatch?.();
     await this.loop.stop();
+  }
+
+  private retryNow(nodeId: number): void {
+    this.nextTry.delete(this.store.readNow((view) => findFence(view, nodeId))?.token ?? '');
   }
 
   /** The member's fence was lifted or withdrawn. */
@@ -74,6 +84,7 @@ export class HealingService {
       for (const times of [this.fencedSince, this.nextTry]) times.clear();
       return;
     }
+    await this.coldStart.recordAwaited();
     for (const node of this.peers.others()) if (!this.peers.isReachable(node)) await this.careFor(node, thresholdMs);
   }
 
@@ -82,8 +93,9 @@ export class HealingService {
     const member = node.identity?.member ?? '';
     const isStalled = this.peers.isStalled(node);
     const silentMs = isStalled ? this.peers.stalledWhileLeadingMs(member) : this.peers.silentWhileLeadingMs(member);
-    const { leaseMs, fence } = this.store.readNow((view) => ({ leaseMs: findLeaseMs(view, node.id), fence: findFence(view, node.id) }));
-    if (leaseMs === undefined || node.state === 'evacuated' || silentMs < suspicionMsOf(thresholdMs)) return;
+    const { leaseMs, fence } = this.store.readNow((view) => ({ leaseMs: leaseToAwaitMs(view, node.id), fence: findFence(view, node.id) }));
+    const isOff = silentMs > 0 && this.store.readNow((view) => isDeclaredOff(view, node.id));
+    if (leaseMs === undefined || node.state === 'evacuated' || (!isOff && silentMs < suspicionMsOf(thresholdMs))) return;
     if (fence === undefined) {
       if (!isStalled && !this.peers.isHostUp(node)) await this.fence(node, putTentativeFence);
       // A stalled member keeps asking for its lease, which would withdraw a tentative fence.
@@ -91,7 +103,7 @@ export class HealingService {
       return;
     }
     const fencedMs = now - since(this.fencedSince, fence.token, now);
-    if (fencedMs < fencedByMs(leaseMs) || silentMs < thresholdMs || now < (this.nextTry.get(fence.token) ?? 0)) return;
+    if (fencedMs < fencedByMs(leaseMs) || (!isOff && silentMs < thresholdMs) || now < (this.nextTry.get(fence.token) ?? 0)) return;
     this.nextTry.set(fence.token, now + RETRY_MS);
     // In the background: a start that hangs must hold up neither a different member nor the next attempt.
     this.healing.heal(node, fence).then(

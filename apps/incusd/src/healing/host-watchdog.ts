@@ -21,6 +21,8 @@ const NO_ANSWER = 'the fence process does not answer. One that an older version 
 /** `cluster.watchdog_device`: has the fence hold the watchdog while this member has a lease, and warns if it does not. */
 @Injectable()
 export class HostWatchdog {
+  /** See `Step`. */
+  readonly needsNoQuorum = true;
   private readonly watchdog: Watchdog;
   private readonly lease: MemberLease;
   private problem: string | undefined;

@@ -5,6 +5,7 @@ import { globalConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store } from '@incus/db/store/store.js';
 import { Watchdog, WATCHDOG_MS } from '@incus/drivers/instance/lease/watchdog.js';
 import { nsOf } from '@incus/drivers/instance/lease/lease-file.js';
+import { isDeclaredOff } from '@incus/db/repositories/cluster/nodes-declared-off.repository.js';
 import { clock } from '../clock.js';
 import { until, within } from '../deadline.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
@@ -118,7 +119,7 @@ export class LeaseRenewer {
 
   private async renew(): Promise<number | undefined> {
     // So a cluster without healing exchanges no messages for it.
-    if (this.isIdle && this.wantedMs() === undefined) return undefined;
+    if (this.isIdle && this.wantedMs() === undefined && !this.isMarkedOff) return undefined;
     const { id } = this.thisMember;
     // What is read may be as old as the question.
     const askedAtNs = process.hrtime.bigint();
@@ -145,6 +146,10 @@ export class LeaseRenewer {
     if (promisedMs === toPromiseMs) return renewalMsOf(usualMs);
     await this.promise(toPromiseMs);
     return 0;
+  }
+
+  private get isMarkedOff(): boolean {
+    return this.thisMember.isClustered && this.store.readNow((view) => isDeclaredOff(view, this.thisMember.id));
   }
 
   private usualMs(): number | undefined {

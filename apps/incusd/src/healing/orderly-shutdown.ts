@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
 import { messageOf } from '@incus/base/fault.js';
-import { findLeaseMs, hasLeases } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { addFinalMark, beginShutdown, endShutdown, nodesInShutdown } from '@incus/db/repositories/cluster/nodes-shutdowns.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { until, within } from '../deadline.js';
 import { patiently } from '../evacuation/patience.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
@@ -16,8 +16,9 @@ import { type Peers, PeersOf } from '../member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { CopyUpdates } from '../replication/sending/copy-updates.js';
 import { StoreOf } from '../store.port.js';
+import { whileQuorumLasts } from '../stop-steps.js';
 import { holdersOf } from './copy-holders.js';
-import { takingQuorumAlong } from './leaving-quorum.js';
+import { needsQuorum } from './announced-restart.js';
 
 const UPDATES_AT_ONCE = 4;
 /** For each step that needs the other members, which may be shutting down as well. */
@@ -41,37 +42,48 @@ export class OrderlyShutdown {
     if (this.isRecorded) await patiently(() => this.store.transaction(async (tx) => endShutdown(tx, this.thisMember.id)));
   }
 
-  /** Call first, while the cluster is most likely to have its quorum. It never rejects. */
-  async announce(): Promise<void> {
+  /** Call first, while the cluster is most likely to have its quorum. It never rejects. @returns Whether it was recorded. */
+  async announce(): Promise<boolean> {
     const { id, isClustered } = this.thisMember;
-    if (!isClustered || !this.peers.gate.has('losslessFailover') || !this.store.readNow(hasLeases)) return;
+    if (!isClustered || !this.peers.gate.has('losslessFailover')) return false;
+    if (!this.store.readNow((view) => needsQuorum(view) || replicatedInstances(view, id).length > 0)) return false;
     const recorded = patiently(() => this.store.transaction(async (tx) => beginShutdown(tx, id))).then(() => '', messageOf);
     const reason = (await within(CLUSTER_MS, recorded)) ?? 'it has no quorum';
-    if (reason !== '') return this.log.warn({ reason }, 'could not tell the cluster that this shutdown is no failure');
-    if (!(await until(() => !this.endsLeases, CLUSTER_MS, LOOK_MS)))
-      this.log.warn('the quorum ends with this member, and others still have a lease: they will stop their instances');
+    if (reason !== '') this.log.warn({ reason }, 'could not tell the cluster that this shutdown is no failure');
+    return reason === '';
   }
 
-  /** Call when the instances have stopped and nothing writes to their volumes. It never rejects. */
-  async sendLastUpdates(patienceMs: number): Promise<void> {
-    if (!this.thisMember.isClustered) return;
-    const signal = AbortSignal.timeout(patienceMs);
+  /** Call when the instances have stopped and nothing writes to their volumes. It never rejects. @returns What has failed. */
+  async sendLastUpdates(patienceMs: number): Promise<string[]> {
+    if (!this.thisMember.isClustered) return [];
+    const ended = new AbortController();
     const copies = this.store.readNow((view) =>
       replicatedInstances(view, this.thisMember.id).flatMap((instance) =>
         holdersOf(planReplication(view, instance, isSharedPool)).map((target) => ({ instance, target })),
       ),
     );
-    await atOnce(copies, UPDATES_AT_ONCE, ({ instance, target }) =>
-      this.sendLast(instance, target, signal).catch((error: unknown) =>
-        this.log.warn(
-          { instance: instance.name, project: instance.project, member: target.name, reason: messageOf(error) },
-          'could not update a copy before the shutdown',
-        ),
+    const failures = new Map(copies.map((copy) => [copy, 'the quorum or core.shutdown_timeout has ended']));
+    const sent = atOnce(copies, UPDATES_AT_ONCE, (copy) =>
+      this.sendLast(copy.instance, copy.target, ended.signal).then(
+        () => void failures.delete(copy),
+        (error: unknown) => void failures.set(copy, messageOf(error)),
       ),
     );
+    await whileQuorumLasts(this.store, within(patienceMs, sent));
+    ended.abort();
+    return [...failures].map(([{ instance, target }, reason]) => {
+      this.log.warn(
+        { instance: instance.name, project: instance.project, member: target.name, reason },
+        'could not update a copy before the shutdown',
+      );
+      return `Could not update the copy of ${quote(instance.name)} on ${quote(target.name)}: ${reason}`;
+    });
   }
 
   private async sendLast({ id }: InstanceRecord, target: NodeRecord, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    // A member that shuts down too counts as unreachable just after its goodbye, but takes copies until its daemon ends.
+    await until(() => !this.peers.hasLeft(target.identity?.member ?? ''), CLUSTER_MS, LOOK_MS, signal);
     // No start begins any more, so an instance that is stopped and idle now stays so.
     const isIdle = await within(
       CLUSTER_MS,
@@ -84,12 +96,5 @@ export class OrderlyShutdown {
 
   private get isRecorded(): boolean {
     return this.store.readNow(nodesInShutdown).includes(this.thisMember.id);
-  }
-
-  /** Whether the quorum is about to end while a member that stays depends on its lease. */
-  private get endsLeases(): boolean {
-    const leaving = takingQuorumAlong(this.store);
-    const staying = this.peers.reachable().filter(({ id }) => !leaving.includes(id));
-    return leaving.length > 0 && this.store.readNow((view) => staying.some(({ id }) => findLeaseMs(view, id) !== undefined));
   }
 }

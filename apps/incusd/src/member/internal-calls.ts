@@ -305,6 +305,14 @@ export const INTERNAL_CALLS = {
     reply: json<{ readonly lease_ms: number | null }>(),
     isRepeatable: true,
   },
+  /** @returns Whether the called member hears the daemon or the host of this one. */
+  hearsMember: {
+    method: 'POST',
+    path: '/internal/cluster/hears-member',
+    request: z.object({ node: integer }),
+    reply: json<boolean>(),
+    isRepeatable: true,
+  },
   awaitRelease: {
     method: 'POST',
     path: '/internal/cluster/handovers/await-release',

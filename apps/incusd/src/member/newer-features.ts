@@ -144,6 +144,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [keysBelow('volume.backups.'), 21],
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
+  [key('cluster.cold_start_wait'), 25],
   [key('cluster.watchdog_device'), 24],
   [key('core.https_floating_address'), 24],
   [key('network.manage_firewalls'), 25],
@@ -276,6 +277,8 @@ export const NEWER_FEATURES = {
   // The tables `nodes_shutdowns` and `lease_exemptions`, which a leader of release 0.2.0 would not read before a failover.
   losslessFailover: 24,
   clusterReboots: 24,
+  // The tables `cluster_shutdown_members`, `nodes_awaited` and `nodes_declared_off`.
+  clusterShutdown: 25,
   // Release 0.2.0 cannot start a container with a volume in a directory that only root may pass.
   privateVolumes: 24,
   // Release 0.2.0 removes the DHCP options of projects from OVN.
@@ -315,6 +318,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   cpus: 19,
   glances: 20,
   health: 19,
+  hearsMember: 25,
   hostPorts: 24,
   ownSettings: 21,
   poolAnswers: 23,

@@ -32,6 +32,7 @@ export const UNITS: Readonly<Record<string, KeyForm['x_unit']>> = {
   'backups.drill.timeout': 'seconds',
   'boot.autostart.delay': 'seconds',
   'boot.host_shutdown_timeout': 'seconds',
+  'cluster.cold_start_wait': 'seconds',
   'cluster.healing_threshold': 'seconds',
   'cluster.offline_threshold': 'seconds',
   'cluster.rebalance.interval': 'minutes',

@@ -3,13 +3,12 @@ import { Fault } from '@incus/base/fault.js';
 import { findEvacuation } from '@incus/db/repositories/cluster/nodes-evacuations.repository.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { run } from '@incus/drivers/host/programs/process.js';
 import { Settings } from '../config/settings.js';
 import { EvacuationService } from '../evacuation/evacuation.service.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
+import { runHostCommand } from './host-command.js';
 
-const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 export const REBOOT_MS = 600_000;
 
 /** What a rolling reboot does to this member. No request can choose or change the command. */
@@ -40,11 +39,7 @@ export class RebootSteps {
   }
 
   /** @throws Fault with what the command has said */
-  async reboot(): Promise<void> {
-    const { rebootCommand, paths } = this.settings;
-    const options = { env: { PATH, INCUS_DIR: paths.dir }, timeoutMs: REBOOT_MS };
-    const { exitCode, stderr } = await run(['/bin/sh', '-c', rebootCommand], options);
-    const said = stderr.trim().slice(-500);
-    if (exitCode !== 0) throw new Fault('internal', `The reboot command ended with status ${exitCode}${said && `: ${said}`}`);
+  reboot(): Promise<void> {
+    return runHostCommand(this.settings, 'reboot', REBOOT_MS);
   }
 }

@@ -9,10 +9,13 @@ import { RebootsController } from './reboots.controller.js';
 import { RebootsService } from './reboots.service.js';
 import { ServerRebootController } from './server-reboot.controller.js';
 import { ServerReboot } from './server-reboot.js';
+import { ClusterShutdownController } from './cluster-shutdown.controller.js';
+import { ClusterShutdownService } from './cluster-shutdown.service.js';
+import { OwnShutdown } from './own-shutdown.js';
 
 @Module({
   imports: [ClusterModule, EvacuationModule, StorageModule],
-  controllers: [RebootsController, ServerRebootController],
-  providers: [OwnReboot, RebootReadiness, RebootSteps, RebootsService, ServerReboot],
+  controllers: [ClusterShutdownController, RebootsController, ServerRebootController],
+  providers: [ClusterShutdownService, OwnReboot, OwnShutdown, RebootReadiness, RebootSteps, RebootsService, ServerReboot],
 })
 export class RebootsModule {}

@@ -99,4 +99,6 @@ export const OWN: readonly string[] = [
   'x_guest_import',
   // The key `network.manage_firewalls`, and `check` of `/1.0/x-doctor`.
   'x_manage_firewalls',
+  // `/1.0/cluster/x-shutdown`, `x-mark-off` of members, and the key `cluster.cold_start_wait`.
+  'x_cluster_shutdown',
 ];

@@ -23,6 +23,7 @@ import { upgrade } from './upgrade.js';
 import { readKeyPair } from '../../input/key-pair-files.js';
 import { join } from './join.js';
 import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
+import { markOff, shutdown } from './shutdown.js';
 
 const USAGE = '[<remote>:]<member>';
 
@@ -247,6 +248,8 @@ export const cluster = group({
     evacuate,
     restore,
     reboot,
+    shutdown,
+    markOff,
     upgrade,
     groups,
     role,

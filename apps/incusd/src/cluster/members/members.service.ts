@@ -17,6 +17,7 @@ import {
 } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { isDeclaredOff } from '@incus/db/repositories/cluster/nodes-declared-off.repository.js';
 import type { Caller } from '../../access/caller.js';
 import { clock } from '../../clock.js';
 import { lifecycleEvent } from '../../events/event-hub.js';
@@ -109,6 +110,8 @@ export class MembersService {
     const stalledMs = this.peers.stalledMs(member);
     const cutFrom = this.peers.cutFrom(node);
     const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, stalledMs, cutFrom, nowMs: clock.nowMs() }, offlineMs);
+    if (!health.isReachable && this.store.readNow((view) => isDeclaredOff(view, node.id)))
+      return { status: 'Offline', message: 'Marked as off until it returns', isReachable: false };
     // Other members may still reach it: only the leader's view counts for the cluster.
     if (health.isReachable || status.leader === status.self) return health;
     return { ...health, message: `${health.message}, as seen from ${this.thisMember.name}` };

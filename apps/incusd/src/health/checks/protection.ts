@@ -2,6 +2,7 @@ import type { Protection } from '@incus/api/cluster/protection.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../access/caller.js';
 import { NO_COPY_YET } from '../../healing/failover-plans.js';
+import { markOffAdvice } from '../../healing/absent-owner.js';
 import { type Check, counted, type Finding, incus, named } from './check.js';
 
 const LIST = incus('protection list --all-projects');
@@ -11,6 +12,8 @@ const urlOf = ({ type, project, pool, name }: Protection): string =>
     ? link(project, 'instances', name)
     : link(project, 'storage-pools', pool, ...(type === 'volume' ? ['volumes', 'custom'] : ['buckets']), name);
 
+const waitsForMember = ({ failover, location }: Protection): boolean => failover.reason.includes(markOffAdvice(location));
+
 /** One finding for the instances of a member that have the same obstacle. Missing copies have findings of their own, until they are needed. */
 export const failovers: Check = ({ protection, members }) => {
   const isLost = (member: string): boolean =>
@@ -18,15 +21,21 @@ export const failovers: Check = ({ protection, members }) => {
   const groups = new Map<string, Protection[]>();
   for (const object of protection.objects) {
     const { type, location, failover } = object;
-    if (type !== 'instance' || failover.status !== 'blocked' || (failover.reason === NO_COPY_YET && !isLost(location))) continue;
+    const isHeldUp = failover.status === 'blocked' || waitsForMember(object);
+    if (type !== 'instance' || !isHeldUp || (failover.reason === NO_COPY_YET && !isLost(location))) continue;
     const key = `${location} ${failover.reason}`;
     groups.set(key, [...(groups.get(key) ?? []), object]);
   }
   return [...groups.values()].flatMap(([first, ...more]): Finding[] => {
     if (first === undefined) return [];
     const who = `Instance ${named(first.name, first.project)}${more.length === 0 ? '' : ` and ${counted(more.length, 'other')}`}`;
-    const message = `${who} cannot fail over: ${first.failover.reason}`;
+    const message = `${who} cannot fail over${waitsForMember(first) ? ' yet' : ''}: ${first.failover.reason}`;
     const where = { member: first.location, entity_url: more.length === 0 ? urlOf(first) : '' };
+    if (waitsForMember(first)) {
+      const advice = 'Turn the member on. If it stays off, go on without it';
+      const commands = [incus('cluster mark-off', [first.location])];
+      return [{ severity: isLost(first.location) ? 'critical' : 'warning', ...where, message, advice, commands }];
+    }
     if (isLost(first.location))
       return [
         { severity: 'critical', ...where, message, advice: `Bring ${quote(first.location)} back, or remove the cause`, commands: [LIST] },

@@ -4,6 +4,7 @@ import { startsWithServer } from '@incus/api/instances/autostart.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { DriverFactsService } from '../../drivers/driver-facts.service.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -16,6 +17,7 @@ import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
 import { disksOf, silenceOf, unlessStalled, untilAnswering, untilStalled } from '../../stalls.js';
 import { within } from '../../deadline.js';
 import { hostShutdownMs } from '../lifecycle/power-actions.js';
+import { isUnanswered } from '../../member/unanswered.js';
 import { BootOrder } from './boot-order.js';
 
 /** Starts this member's instances with the daemon, and stops them with the host, in the order of their priorities. */
@@ -36,13 +38,22 @@ export class InstanceAutostart {
     @Log private readonly log: Log,
   ) {}
 
-  /** For a host shutdown. Higher `boot.stop.priority` stops first; equal priorities stop in parallel. */
-  async stopAll(): Promise<void> {
+  /** For a host shutdown. Higher `boot.stop.priority` stops first; equal priorities stop in parallel. @returns What has failed. */
+  async stopAll(): Promise<string[]> {
     // The stop waits for a start that is under way.
     const running = this.order.instances().filter(({ id }) => this.runtime.isRunning(id) || /start$/.test(this.runtime.activity(id) ?? ''));
+    const problems: string[] = [];
     await this.order.stop(running, (instance) =>
-      this.stopWithHost(instance).catch((error: unknown) => this.log.error({ err: error }, 'could not stop an instance')),
+      this.stopWithHost(instance).catch((error: unknown) => {
+        const about = { instance: instance.name, project: instance.project };
+        // As without a quorum. Its last power state is still RUNNING, so it starts again all the same.
+        if (isUnanswered(error) && !this.runtime.isRunning(instance.id))
+          return this.log.warn({ ...about, reason: messageOf(error) }, 'stopped an instance, but could not record that');
+        this.log.error({ ...about, err: error }, 'could not stop an instance');
+        problems.push(`Could not stop instance ${quote(instance.name)}: ${messageOf(error)}`);
+      }),
     );
+    return problems;
   }
 
   /**

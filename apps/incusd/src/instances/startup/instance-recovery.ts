@@ -31,6 +31,12 @@ export class InstanceRecovery {
     this.devices.start();
   }
 
+  /** In place of {@link start}, for a daemon without a quorum. It repairs nothing, because its replica may be out of date. */
+  async findGuests(): Promise<void> {
+    await this.drivers.open();
+    await this.guests.findAllAgain(this.own());
+  }
+
   async stop(): Promise<void> {
     this.guests.stop();
     this.devices.stop();

@@ -32,6 +32,8 @@ const isRemote = ({ driver }: StoragePoolRecord): boolean => STORAGE_DRIVERS.get
 /** Mounts this member's pools. A pool that cannot be mounted is unavailable and is retried; the daemon continues without it. */
 @Injectable()
 export class PoolMounts {
+  /** See `Step`. */
+  readonly needsNoQuorum = true;
   /** Why pools cannot be used here, by name. */
   private readonly unavailable = new Map<string, string>();
   /** The pools whose custom volumes were closed to the host's users since they were mounted. */

@@ -4,13 +4,14 @@ import { hasTable } from '../core/has-table.js';
 import { isExempt } from './lease-exemptions.repository.js';
 import { refuseWitness } from './witnesses.js';
 import { markDisksOfMoved } from '../storage/volume-users.js';
+import { clearDeclaredOff } from './nodes-declared-off.repository.js';
 
 /**
  * Instances on pools that members share, and those with copies, may be started by another member when theirs is lost, and never run
  * twice meanwhile. Three rows see to that:
  *
  * 1. A member that has a *lease* runs such instances only for so long after it last knew the state of the cluster. One
- *    without has promised nothing, and nobody takes anything from it.
+ *    without has promised nothing, and nobody takes anything from it unless the operator declares it off.
  * 2. A *fence* says that others are about to take instances from a member. Whoever reads this database after that knows
  *    it, so a member that cannot have read it for longer than its lease runs none any more.
  * 3. Taking an instance needs the fence. The member itself lifts it when it is back: what is its own then stays its own.
@@ -56,8 +57,11 @@ export function findFence(view: View, nodeId: number): FenceRecord | undefined {
 export const putFence = (tx: Tx, { nodeId, token, fencedAt }: FenceRecord): void =>
   void tx.run('INSERT INTO nodes_fences (node_id, token, fenced_at) VALUES (?, ?, ?)', nodeId, token, fencedAt);
 
-export const liftFence = (tx: Tx, nodeId: number, token: string): void =>
-  void tx.run('DELETE FROM nodes_fences WHERE node_id = ? AND token = ?', nodeId, token);
+/** It also ends `incus cluster mark-off`. */
+export function liftFence(tx: Tx, nodeId: number, token: string): void {
+  tx.run('DELETE FROM nodes_fences WHERE node_id = ? AND token = ?', nodeId, token);
+  if (findFence(tx, nodeId) === undefined) clearDeclaredOff(tx, nodeId);
+}
 
 /** The table does not exist before the cluster has reached schema 25. Every fence is final then. */
 const TENTATIVE = 'nodes_tentative_fences';
