@@ -3,7 +3,7 @@ import { DEADLINE_MS, LATE_MS } from '@incus/drivers/host/lanes/lane.js';
 import type { Seeded } from '../simulation/seeded.js';
 import { chooseOutage } from './outage.js';
 import type { Stall } from './disks.js';
-import type { Action, Command } from './script.js';
+import type { Action, Command, Outage } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { Choice, type Host } from './steps/step.js';
 import { Impossible, SHARED_POOL, type State } from './world.js';
@@ -21,15 +21,16 @@ export interface Mix {
   /** The share of actions during which a disk stalls, and the share of those stalls that outlast the deadline of the lanes. */
   readonly stalls?: number;
   readonly longStalls?: number;
-  /** The share of rounds that end with the loss of a member while healing is on. */
+  /** The share of rounds that end with an outage while healing is on, and the kinds to choose from. */
   readonly outages?: number;
+  readonly outageKinds?: readonly Outage['kind'][];
 }
 
 const WEIGHTED = Object.entries(STEP_KINDS).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry));
 
 /** The last action of a round. */
-export function chooseEnding(random: Seeded, { world }: State, { outages = 0 }: Mix): Action | undefined {
-  const outage = random.chance(outages) ? chooseOutage(random, world) : undefined;
+export function chooseEnding(random: Seeded, { world }: State, { outages = 0, outageKinds = [] }: Mix): Action | undefined {
+  const outage = random.chance(outages) ? chooseOutage(random, world, outageKinds) : undefined;
   return outage === undefined ? undefined : { commands: [], outage };
 }
 

@@ -10,7 +10,9 @@ import { killDnsmasqs } from '../fixtures/mesh-pair.js';
 import { quickRepository } from '../fixtures/restic-repository.js';
 import { Api } from '../harness/daemons/api-call.js';
 import { ROOT } from '../harness/root.js';
+import { powerOff } from '../fixtures/fence.js';
 import { Clients, type Reply } from './clients.js';
+import type { Link } from './cuts.js';
 import { Hosts } from './hosts.js';
 import { Lists } from './lists.js';
 import { Markers } from './markers.js';
@@ -34,23 +36,20 @@ export class OperatedCluster {
     readonly disks: Disks | undefined,
     /** The client's working directory, `$PWD` in commands. */
     private readonly work: string,
+    readonly isReal: boolean,
   ) {
     this.clients = new Clients(work);
   }
 
-  get isReal(): boolean {
-    return this.hosts !== undefined;
-  }
-
-  static async start(isReal: boolean, canStall = false): Promise<OperatedCluster> {
+  static async start({ isReal, canStall, canCut }: Readonly<Record<'isReal' | 'canStall' | 'canCut', boolean>>): Promise<OperatedCluster> {
     const work = mkdtempSync(join(tmpdir(), 'incus-ts-operator-'));
     mkdirSync(join(work, SHARED_POOL), { mode: 0o711 });
     const disks = canStall ? await Disks.make(join(work, SHARED_POOL)) : undefined;
     let hosts: Hosts | undefined;
     let cluster: OperatedCluster;
     try {
-      hosts = isReal ? await Hosts.make(MEMBERS.length) : undefined;
-      cluster = new OperatedCluster(await startMembers(hosts, disks), hosts, disks, work);
+      hosts = isReal || canCut ? await Hosts.make(MEMBERS.length) : undefined;
+      cluster = new OperatedCluster(await startMembers(isReal, hosts, disks), hosts, disks, work, isReal);
     } catch (error) {
       hosts?.dispose();
       await disks?.dispose();
@@ -94,6 +93,15 @@ export class OperatedCluster {
 
   daemon(member: string): TestDaemon {
     return this.members.member(Number(member.slice(1)));
+  }
+
+  cut([from, to]: Link): void {
+    if (this.hosts === undefined) throw new Error('the cluster has no links that can be cut');
+    this.hosts.lan.cut(Number(from.slice(1)) - 1, Number(to.slice(1)) - 1);
+  }
+
+  restoreLinks(): void {
+    this.hosts?.lan.heal();
   }
 
   address(member: string): string {
@@ -161,7 +169,7 @@ export class OperatedCluster {
     this.clients.close();
     for (const api of this.apis.values()) api.close();
     for (const daemon of MEMBERS.map((member) => this.daemon(member))) {
-      await daemon.crash();
+      await powerOff(daemon);
       if (this.isReal) killDnsmasqs(daemon);
       await daemon.discard();
     }
@@ -178,11 +186,11 @@ export class OperatedCluster {
   }
 }
 
-async function startMembers(hosts: Hosts | undefined, disks: Disks | undefined): Promise<FakeCluster> {
+async function startMembers(isReal: boolean, hosts: Hosts | undefined, disks: Disks | undefined): Promise<FakeCluster> {
   const daemons = MEMBERS.map((member, at) => {
     const directory = disks?.directoryOf(member) ?? mkdtempSync(`/tmp/incus-ts-operator-${at + 1}-`);
     chmodSync(directory, 0o711);
-    const daemon = TestDaemon.at(directory, hosts === undefined ? ['--fake'] : [], hosts?.all[at]?.within);
+    const daemon = TestDaemon.at(directory, isReal ? [] : ['--fake'], hosts?.all[at]?.within);
     daemon.environment = { INCUS_TEST_BLOCKING_CALLS: '1' };
     return daemon;
   });

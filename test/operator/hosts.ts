@@ -1,4 +1,4 @@
-/** A host of its own for each real member, because a mesh network has the same interfaces and addresses on all of them. */
+/** A host of its own for each member, to cut its links, and because a real mesh network has the same interfaces and addresses on all members. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
@@ -8,17 +8,20 @@ import { Lan } from '../harness/daemons/lan.js';
 const PREFIX = `ito${process.pid}`;
 let made = 0;
 
+/** The client must reach the members to join one, so this process gets an address on their LAN. */
+export const canMakeHosts = (): boolean =>
+  process.getuid?.() === 0 && Object.keys(networkInterfaces()).every((name) => name === 'lo' || name.startsWith(PREFIX));
+
 export class Hosts {
   /** Each keeps the mounts of its host while the daemon restarts. */
   private readonly keepers: ChildProcess[] = [];
   readonly all: MemberHost[] = [];
 
-  private constructor(private readonly lan: Lan) {}
+  private constructor(readonly lan: Lan) {}
 
   static async make(count: number): Promise<Hosts> {
-    // The client must reach the members to join one, so this process gets an address on their LAN.
-    if (Object.keys(networkInterfaces()).some((name) => name !== 'lo' && !name.startsWith(PREFIX)))
-      throw new Error('--real needs a network namespace of its own. See docs/internals/operator.md');
+    if (!canMakeHosts())
+      throw new Error('--real and cuts of links need root and a network namespace of their own. See docs/internals/operator.md');
     const hosts = new Hosts(Lan.make(`${PREFIX}-${made++}`, count));
     try {
       hosts.lan.plugHere();

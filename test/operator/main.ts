@@ -1,9 +1,11 @@
 import { parseArgs } from 'node:util';
 import { parseSeed, runSeed } from '../../tools/test/seed.mjs';
 import { Operator, ROUND_STEPS } from './operator.js';
-import { linesOf } from './script.js';
+import { linesOf, type Outage, OUTAGE_KINDS } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { whyNoStalls } from './disks.js';
+import { isCut } from './cuts.js';
+import { canMakeHosts } from './hosts.js';
 
 const { values } = parseArgs({
   options: {
@@ -16,6 +18,7 @@ const { values } = parseArgs({
     stalls: { type: 'string', default: '0.02' },
     'long-stalls': { type: 'string', default: '0.2' },
     outages: { type: 'string', default: '0.2' },
+    outage: { type: 'string', multiple: true, default: [] },
     tenants: { type: 'string', default: '0.1' },
     round: { type: 'string', default: String(ROUND_STEPS) },
     shrink: { type: 'string', default: '300' },
@@ -43,6 +46,16 @@ const stalls = numberOf('stalls', 1);
 const obstacle = stalls > 0 ? await whyNoStalls() : undefined;
 if (obstacle !== undefined) console.log(`Stalls are skipped: ${obstacle}`);
 
+function outageKinds(): Outage['kind'][] {
+  const invalid = values.outage.find((name) => !OUTAGE_KINDS.some((kind) => kind === name));
+  if (invalid !== undefined) throw new Error(`Unknown kind of outage "${invalid}": use one of ${OUTAGE_KINDS.join(', ')}`);
+  if (numberOf('outages', 1) === 0) return [];
+  if (values.outage.length > 0) return OUTAGE_KINDS.filter((kind) => values.outage.includes(kind));
+  if (canMakeHosts()) return [...OUTAGE_KINDS];
+  console.log('Cuts of links are skipped: they need root and a network namespace of their own');
+  return OUTAGE_KINDS.filter((kind) => !isCut(kind));
+}
+
 const interrupt = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt.abort());
 const seed = values.seed === undefined ? runSeed() : parseSeed(values.seed);
@@ -56,6 +69,7 @@ const { steps, succeeded, findings } = await new Operator({
   stalls: obstacle === undefined ? stalls : 0,
   longStalls: numberOf('long-stalls', 1),
   outages: numberOf('outages', 1),
+  outageKinds: outageKinds(),
   tenants: numberOf('tenants', 1),
   roundSteps: Math.max(1, numberOf('round', 1e9)),
   without: Object.keys(STEP_KINDS).filter((kind) => !isChosen(kind)),

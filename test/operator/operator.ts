@@ -11,6 +11,7 @@ import { Session } from './session.js';
 import { shrink } from './shrink.js';
 import { TenantRound } from './tenants/tenant-round.js';
 import type { State } from './world.js';
+import { isCut } from './cuts.js';
 
 export const ROUND_STEPS = 150;
 
@@ -146,8 +147,8 @@ export class Operator {
   }
 
   private startCluster(): Promise<OperatedCluster> {
-    const { isReal = false, stalls = 0 } = this.options;
-    return OperatedCluster.start(isReal, stalls > 0);
+    const { isReal = false, stalls = 0, outageKinds = [] } = this.options;
+    return OperatedCluster.start({ isReal, canStall: stalls > 0, canCut: outageKinds.some(isCut) });
   }
 
   private async discardCluster(): Promise<void> {

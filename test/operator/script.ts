@@ -1,6 +1,7 @@
 /** A script is a list of actions, which the operator can print, shorten and run again. */
 import type { Step } from './steps/step.js';
 import type { Stall } from './disks.js';
+import { CUTS, type Link } from './cuts.js';
 
 export interface Command extends Step {
   readonly kind: string;
@@ -27,9 +28,14 @@ export interface ClockJump {
   readonly days: number;
 }
 
+/** A reboot and a power cut end the whole host. Without its daemon, a host keeps its fence and its guests. */
+export const OUTAGE_KINDS = ['reboot', 'power cut', 'dead daemon', 'stopped daemon', 'hung daemon', ...CUTS] as const;
+
 export interface Outage {
-  readonly kind: 'reboot' | 'power cut' | 'freeze';
+  readonly kind: (typeof OUTAGE_KINDS)[number];
   readonly member: string;
+  /** Those that a cut takes away. */
+  readonly links: readonly Link[];
   /** The keys of the instances whose replicas are updated before. */
   readonly synced: readonly string[];
 }
@@ -50,8 +56,10 @@ export interface Action {
 }
 
 export function linesOf({ commands, disturbance, clockJump, outage }: Action): string[] {
-  if (outage !== undefined)
-    return [`# healing on; replicas updated: ${outage.synced.join(', ') || 'none'}; ${outage.kind} of ${outage.member}`];
+  if (outage !== undefined) {
+    const place = outage.links.map((link) => link.join(' to ')).join(', ') || outage.member;
+    return [`# healing on; replicas updated: ${outage.synced.join(', ') || 'none'}; ${outage.kind}: ${place}`];
+  }
   const lines = commands.map(({ via, command, input }, at) => {
     const redirection = typeof input === 'string' ? `<<<$'${input.replaceAll('\n', '\\n')}'` : '';
     return `${via}$ incus ${command} ${redirection} ${at < commands.length - 1 ? '&' : ''}`.replace(/ +/g, ' ').trim();

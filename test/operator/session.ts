@@ -108,8 +108,7 @@ export class Session {
     const run = new OutageRun(this.cluster, this.state.world, outage);
     const finding = (await run.run()) ?? (await this.adoptAll()) ?? (await this.meshesAfter(outage));
     this.promised = run.promised;
-    const healed = run.promised.filter(({ location, failover }) => location === outage.member && failover.status === 'automatic');
-    if (finding === undefined) this.succeeded.push(...healed.map(() => 'heal'));
+    if (finding === undefined) this.succeeded.push(...run.due.map(() => 'heal'));
     return finding;
   }
 
