@@ -9,6 +9,7 @@
  * `--backups` backs up to a restic repository, and restores from it.
  * `--vsock` runs a virtual machine on the kernel's vhost-vsock and vhost-net, and `--apparmor` runs instances under their AppArmor profiles.
  * `--two-hosts` runs a cluster on `lvmcluster` in two machines with one disk.
+ * `--failover` freezes and resumes a replicated container on ZFS, fails it over, and moves it back.
  * `--watchdog` lets the fence hold the kernel's software watchdog.
  * `--docker` runs Docker in a container, with AppArmor and only cgroup 2.
  *
@@ -34,6 +35,7 @@ import {
   backupsInMachine,
   dockerInMachine,
   exchangeInMachine,
+  failoverInMachine,
   hardwareInMachine,
   networksInMachine,
   takeoverInMachine,
@@ -79,6 +81,7 @@ const { values, positionals } = parseArgs({
     'two-hosts': { type: 'boolean' },
     docker: { type: 'boolean' },
     vsock: { type: 'boolean' },
+    failover: { type: 'boolean' },
     watchdog: { type: 'boolean' },
     exchange: { type: 'boolean' },
     takeover: { type: 'string' },
@@ -109,6 +112,7 @@ if (values.speed) {
 if (values.apparmor) process.exit((await apparmorInMachine(positionals)) ? 0 : 1);
 if (values['two-hosts']) process.exit((await twoHosts(positionals)) ? 0 : 1);
 if (values.docker) process.exit((await dockerInMachine()) ? 0 : 1);
+if (values.failover) process.exit((await failoverInMachine()) ? 0 : 1);
 if (values.watchdog) process.exit((await watchdogInMachine()) ? 0 : 1);
 if (values.vsock) process.exit((await vsockInMachine()) ? 0 : 1);
 if (values.hardware) process.exit((await hardwareInMachine()) ? 0 : 1);

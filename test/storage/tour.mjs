@@ -156,6 +156,9 @@ export async function vsockInMachine() {
   }
 }
 
+/** A freeze on cgroup v2 and a whole failover on ZFS: see failover.sh. */
+export const failoverInMachine = () => inMachine('failover.sh', '', { ...LEAN, modules: ['zfs', 'nf_tables', 'overlay'], memoryMib: 3072 });
+
 /** The watchdog is tested only in a machine: a mistake resets the host. */
 export const watchdogInMachine = () => inMachine('watchdog.sh', '', { ...LEAN, modules: [] });
 

@@ -33,7 +33,7 @@ join_witness() {
 # One emulated CPU is too slow for Raft's timers unless its thread comes first. The first seven threads are Node's own.
 favor_raft() {
   for host in one two; do
-    "$host" 'for pid in $(pgrep -x node); do renice -n -19 -p $(ls -v /proc/$pid/task | tail -n +8); done' >/mnt/said
+    "$host" 'for pid in $(pgrep -f "[-]-logfile /mnt/"); do renice -n -19 -p $(ls -v /proc/$pid/task | tail -n +8); done' >/mnt/said
   done
 }
 

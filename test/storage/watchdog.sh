@@ -39,6 +39,7 @@ eventually promises 24000
 kill "$daemon"
 wait "$daemon"
 outlasts_timeout
+is_armed
 resets 0
 echo 'passed: the fence keeps the watchdog without the daemon'
 
@@ -49,6 +50,8 @@ echo 'passed: a dead fence resets the host'
 rm "$INCUS_DIR/run/watchdog-state"
 start_daemon
 eventually is_armed
+# The longer lease of the announced stop ends with the start.
+eventually promises 24000
 kill -STOP "$daemon"
 kill "$(fence)"
 eventually is_off
