@@ -19,6 +19,12 @@ export const BENCHMARKS = /** @type {const} */ ([
   },
   { name: 'machines', script: 'bench:machines', measures: 'starts, commands and live migration of VMs, beside bare QEMU' },
   { name: 'cluster', script: 'bench:cluster', measures: 'clusters, beside stock ones' },
+  {
+    name: 'availability',
+    script: 'bench:availability',
+    measures: 'what a client of PostgreSQL notices of restarts, power cuts and partitions',
+  },
+  { name: 'availability-busy', script: 'bench:availability -- --busy', measures: 'the same beside busy CPUs' },
   { name: 'slow-syncs', script: 'bench:slow-syncs', measures: 'requests and fencing in a cluster whose disks are slow and stall' },
   { name: 'mesh', script: 'bench:mesh', measures: 'mesh networks, beside plain VXLAN and a bridge' },
   { name: 'ovn', script: 'bench:ovn', measures: 'changes of an OVN network with 1,000 NICs' },

@@ -3,11 +3,9 @@
  * `--all` runs every benchmark of docs/reference/performance.md instead, and `--yes` installs packages without asking.
  */
 import { spawnSync } from 'node:child_process';
-import { confirmInstallation } from '../../tools/test/consent.mjs';
 import { root } from '../../tools/test/place.mjs';
-import { runPreparation } from '../../tools/test/processes.mjs';
-import { preparationsNamed } from '../../tools/test/select.mjs';
 import { BENCHMARKS } from './benchmarks.mjs';
+import { prepare } from './prepare.mjs';
 
 const DAEMON_NEEDS = ['stock daemon 7.0', 'container image'];
 const OTHER_NEEDS = ['restic', 'VM image', 'emulated hosts', 'real host', 'benchmark packages'];
@@ -18,16 +16,6 @@ const isAll = args.includes('--all');
 
 await prepare(isAll ? [...DAEMON_NEEDS, ...OTHER_NEEDS] : DAEMON_NEEDS);
 process.exitCode = (isAll ? runAll() : runDaemon()) ? 0 : 1;
-
-/** @param {readonly string[]} needs */
-async function prepare(needs) {
-  const steps = preparationsNamed(needs);
-  const packages = steps.flatMap(({ installs = [] }) => installs);
-  await confirmInstallation(packages, { yes: args.includes('--yes') });
-  // Their variables are not passed on: with them, every benchmark would use the stock client.
-  for (const { name } of steps)
-    if ((await runPreparation(name, process.env)) === undefined) throw new Error(`The preparation "${name}" failed`);
-}
 
 function runAll() {
   const failed = [];

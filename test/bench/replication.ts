@@ -71,7 +71,7 @@ async function measureFailovers(): Promise<void> {
   pair.launchCounter('web', 'dir');
   pair.ok('config', 'set', 'web', 'replication.members=m2', `replication.interval=${INTERVAL_S}s`);
   await pair.enableHealing(THRESHOLD_S);
-  for (const loss of ['power loss', 'cut link', 'frozen daemon'] satisfies Loss[]) {
+  for (const loss of ['power loss', 'cut link'] satisfies Loss[]) {
     await pair.untilCurrent('web');
     await pause(Math.random() * INTERVAL_S * 1000);
     const [lost, lostS] = [pair.status('web').location as Server, uptime()];

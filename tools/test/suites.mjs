@@ -44,6 +44,7 @@ const INSTANCES = [...drivers('instance/ image/'), 'libs/drivers/native/', ...da
 const VMS = [...drivers('instance/qemu/ instance/uefi/ instance/spec/ disk/'), 'libs/drivers/native/', ...daemon('instances/')];
 const NETWORKS = [...drivers('network/ ovsdb/'), ...daemon('networks/ instances/devices/ instances/ports/')];
 const CLUSTER = ['libs/cluster/', 'libs/db/', 'libs/scheduler/', 'proto/', ...daemon('cluster member/ evacuation/ healing/')];
+const FAILOVERS = ['libs/drivers/native/', ...drivers('instance/lease/'), ...daemon('replication/')];
 const BACKUPS = [...drivers('restic/'), ...daemon('backup-repositories/'), ...STORAGE];
 const CLIENTS = ['apps/incus/', 'libs/api/', 'libs/client/', ...daemon('http/')];
 const CONSOLE = ['apps/console/', 'libs/api/', 'libs/client/', ...daemon('web-pages/ identity/')];
@@ -142,6 +143,12 @@ export const SUITES = [
 
   forRelease('acme', 'acme.', daemon('acme/'), drivers('acme/')),
   forRelease('applications', 'application-containers. compose. docker-inside. health-checks.', INSTANCES, CLIENTS, daemon('apply/')),
+  slow(
+    'release/availability',
+    release('availability.'),
+    [...CLUSTER, ...FAILOVERS, ...daemon('floating/'), 'test/bench/availability/'],
+    'stack servers',
+  ),
   forRelease('backups', 'all-servers-lost. backup- direct-backups. s3-server.', BACKUPS),
   forRelease('buckets', 'buckets cephobject', daemon('buckets/ backup-repositories/'), STORAGE),
   forRelease('ceph', 'ceph-', STORAGE, CLUSTER),
@@ -212,6 +219,7 @@ export const SUITES = [
   inGuest('tour', '--tour', 'tour.sh', STORAGE),
   inGuest('tour-cephfs', '--tour cephfs', 'tour-cephfs.sh', STORAGE),
   { ...inGuest('two-hosts', '--two-hosts', 'two-hosts', STORAGE, CLUSTER), cores: 'all' },
+  inGuest('failover', '--failover', 'failover.sh', STORAGE, CLUSTER, FAILOVERS),
   inGuest('zfs-peers', '--zfs-peers', 'zfs-peers.sh', STORAGE),
   inGuest('backups', '--backups', 'backups.sh', BACKUPS),
   inGuest('takeover-incus', '--takeover incus', 'takeover.sh', TAKEOVER, STORAGE),

@@ -80,6 +80,19 @@ export class Lan {
     ip('-n', this.switch, 'link', 'set', cableOf(at), ...(isPlugged ? ['master', BRIDGE] : ['nomaster']));
   }
 
+  /** Without a carrier, as when its switch is off. */
+  setCarrier(at: number, hasCarrier: boolean): void {
+    ip('-n', this.switch, 'link', 'set', cableOf(at), hasCarrier ? 'up' : 'down');
+  }
+
+  /** Gives a machine a new network namespace, as a reboot does. It keeps its MAC address. */
+  reset(at: number): void {
+    const [{ address }] = JSON.parse(ip('-n', this.machine(at), '-json', 'link', 'show', 'eth0')) as [{ address: string }];
+    ip('-n', this.switch, 'link', 'delete', cableOf(at));
+    ip('netns', 'delete', this.machine(at));
+    this.add(at, ['address', address]);
+  }
+
   /** Everybody loses so many of 100 packets that arrive. */
   lose(percent: number): void {
     for (const [at, troubles] of this.troubles.entries()) {
@@ -124,11 +137,11 @@ export class Lan {
       if (existsSync(`/run/netns/${name}`)) ip('netns', 'delete', name);
   }
 
-  private add(at: number): void {
+  private add(at: number, nicOptions: readonly string[] = []): void {
     const [machine, cable] = [this.machine(at), cableOf(at)];
-    this.troubles.push({ deafTo: new Set(), lossPercent: 0 });
+    this.troubles[at] = { deafTo: new Set(), lossPercent: 0 };
     ip('netns', 'add', machine);
-    ip('-n', this.switch, 'link', 'add', cable, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', machine);
+    ip('-n', this.switch, 'link', 'add', cable, 'type', 'veth', 'peer', 'name', 'eth0', ...nicOptions, 'netns', machine);
     ip('-n', this.switch, 'link', 'set', cable, 'master', BRIDGE, 'up');
     ip('-n', machine, 'link', 'set', 'lo', 'up');
     ip('-n', machine, 'address', 'add', `${this.address(at)}/24`, 'dev', 'eth0');
@@ -181,7 +194,8 @@ export class Lan {
 
 const cableOf = (at: number): string => `m${at}`;
 
-function ip(...args: readonly string[]): void {
-  const { status, stderr } = spawnSync('ip', args, { encoding: 'utf8' });
+function ip(...args: readonly string[]): string {
+  const { status, stdout, stderr } = spawnSync('ip', args, { encoding: 'utf8' });
   if (status !== 0) throw new Error(`ip ${args.join(' ')}: ${stderr}`);
+  return stdout;
 }
