@@ -35,3 +35,11 @@ testIf(existsSync(SIDECAR), 'needs the native helper')('a program that waits for
     rmSync(dir, { recursive: true });
   }
 });
+
+testIf(existsSync(SIDECAR), 'needs the native helper')('a program whose stream cannot connect fails instead of waiting', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'broker-test-'));
+  const broker = await ProcessBroker.open(SIDECAR, join(dir, 'socket'), () => undefined);
+  rmSync(dir, { recursive: true });
+  const started = broker.start({ argv: ['true'], env: process.env, cwd: undefined, streams: [1] });
+  await expect(started.finally(() => broker.close())).rejects.toThrow('cannot reach the process broker');
+});

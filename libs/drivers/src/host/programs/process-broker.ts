@@ -164,7 +164,10 @@ export class ProcessBroker {
 
   private connect(token: number, stream: StreamNumber): Socket {
     const socket = connect({ path: this.socketPath });
-    socket.on('error', () => undefined);
+    // The broker would wait for this stream for ever. Later errors concern whoever uses the stream.
+    socket.on('error', ({ syscall, code }: NodeJS.ErrnoException) => {
+      if (syscall === 'connect') this.take(token)?.failed(new Error(`cannot reach the process broker (${code})`));
+    });
     socket.write(numbers(token, stream));
     return socket;
   }
@@ -179,10 +182,16 @@ export class ProcessBroker {
     const job = this.jobs.get(id);
     if (job === undefined) return;
     if (verb === 'start') return job.started(Number(first));
-    this.jobs.delete(id);
-    if (this.jobs.size === 0) this.orders.unref();
+    this.take(id);
     if (verb === 'exit') job.exited(Number(second) === 0 ? Number(first) : 128 + Number(second));
     else job.failed(spawnError(getSystemErrorName(-Number(first))));
+  }
+
+  private take(token: number): Job | undefined {
+    const job = this.jobs.get(token);
+    this.jobs.delete(token);
+    if (this.jobs.size === 0) this.orders.unref();
+    return job;
   }
 
   private lose(): void {
