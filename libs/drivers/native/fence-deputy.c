@@ -49,7 +49,7 @@ bool deputy_serve(const char *run_dir, const struct lease *lease)
 	if (deputy > 0 && waitpid(deputy, NULL, WNOHANG) != 0)
 		deputy = -1;
 	if (deputy > 0 || now_ms - tried_ms < RETRY_MS)
-		return false;
+		return deputy > 0;
 	snprintf(path, sizeof(path), "%s/lease.deputy", run_dir);
 	if (read_file(path, orders, sizeof(orders)) < 0)
 		return false;

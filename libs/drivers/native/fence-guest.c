@@ -1,7 +1,9 @@
 /* Freezes, thaws and kills a guest. None of these calls waits for it. */
 #define _GNU_SOURCE
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,6 +11,9 @@
 #include <unistd.h>
 
 #include "fence.h"
+
+/* A guest can nest cgroups without a limit. */
+#define DEPTH_MAX 32
 
 struct freezer {
 	char path[PATH_MAX];
@@ -82,7 +87,30 @@ bool guest_set_frozen(const struct guest *guest, bool is_frozen)
 	return freezer_find(&freezer, guest->init.pid) && freezer.is_whole_container && freezer_set(&freezer, is_frozen);
 }
 
-/* The kernel ends all processes of a container with its first. */
+/* Kills the processes of a frozen cgroup and of those below it, and closes `group`. */
+static void kill_tree(int group, int depth)
+{
+	FILE *procs = fdopen(openat(group, "cgroup.procs", O_RDONLY | O_CLOEXEC), "r");
+	DIR *dir = fdopendir(group);
+	struct dirent *entry;
+	int pid;
+
+	while (procs != NULL && fscanf(procs, "%d", &pid) == 1) {
+		if (pid > 0)
+			kill(pid, SIGKILL);
+	}
+	if (procs != NULL)
+		fclose(procs);
+	if (dir == NULL)
+		return;
+	while (depth < DEPTH_MAX && (entry = readdir(dir)) != NULL) {
+		if (entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+			kill_tree(openat(group, entry->d_name, O_RDONLY | O_DIRECTORY | O_CLOEXEC), depth + 1);
+	}
+	closedir(dir);
+}
+
+/* The kernel ends all processes of a container with its first, but the others run until that one has ended. */
 void guest_kill(const struct guest *guest)
 {
 	struct freezer freezer;
@@ -91,6 +119,8 @@ void guest_kill(const struct guest *guest)
 
 	if (!send_signal(guest, SIGKILL))
 		complain("fence: kill %s: %s", guest->key, strerror(errno));
+	if (has_freezer && freezer.is_whole_container && freezer_set(&freezer, true))
+		kill_tree(open(dirname(strdupa(freezer.path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0);
 	/* cgroup v1 delivers even SIGKILL only to thawed processes. On cgroup v2, helpers in the container's group would stay frozen. */
 	if (has_freezer)
 		freezer_set(&freezer, false);

@@ -11,7 +11,7 @@
  *   RUN-DIR/KEY/leased      this instance is one that others may start; in it is the epoch in which its start began
  *   RUN-DIR/KEY/init        its processes, see hook.c
  *   RUN-DIR/KEY/freezable   unless the file is empty, it is frozen instead of killed, and goes on with the lease
- *   RUN-DIR/KEY/frozen      the daemon has frozen this container itself. If the file names a process, only while that runs
+ *   RUN-DIR/KEY/frozen      the daemon has frozen this container itself. With "brief", only while the daemon works
  *   RUN-DIR/KEY/fenced      it did not end by itself
  *   RUN-DIR/fence.journal   written here, a line for each action: Unix milliseconds, the action and the key
  *
@@ -41,6 +41,25 @@
 #define MARK_PATIENCE_MS 500
 #define LOCK_TRIES 20
 
+static void thaw(const struct guest *guest)
+{
+	if (!guest_set_frozen(guest, false))
+		complain("fence: thaw %s: %s", guest->key, strerror(errno));
+}
+
+/* The missing file tells a daemon that goes on that its copy is void. */
+static void thaw_abandoned(const struct job *job)
+{
+	char path[PATH_MAX];
+	struct guest guest;
+
+	snprintf(path, sizeof(path), "%s/%s/frozen", job->run_dir, job->key);
+	if (unlink(path) < 0 || lease_read(job->run_dir).state != LEASE_HELD || !guest_open(&guest, job->run_dir, job->key))
+		return;
+	thaw(&guest);
+	close(guest.init.pidfd);
+}
+
 static void record(const struct job *job)
 {
 	static const char *const names[] = { [FROZEN] = "frozen", [RESUMED] = "resumed", [KILLED] = "killed", [OVER] = "over" };
@@ -48,6 +67,10 @@ static void record(const struct job *job)
 	char path[PATH_MAX];
 	int fd;
 
+	if (job->action == ABANDONED) {
+		thaw_abandoned(job);
+		return;
+	}
 	if (job->action == KILLED) {
 		snprintf(path, sizeof(path), "%s/%s/fenced", job->run_dir, job->key);
 		if ((fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600)) >= 0)
@@ -140,17 +163,13 @@ static void stop_all(const char *run_dir, bool is_first)
 	for_each_with(run_dir, "leased", freeze_or_kill);
 }
 
-static void thaw_unless_wanted(const struct guest *guest)
+/* A daemon that has died or hangs must not keep a container frozen for its copy. */
+static void end_brief_freeze(const struct guest *guest)
 {
-	char text[64];
-	unsigned long long start;
-	int pid;
+	char text[16];
 
-	if (guest->is_container && guest_file(guest->run_dir, guest->key, "frozen", text, sizeof(text)) &&
-	    (sscanf(text, "%d %llu", &pid, &start) != 2 || task_start_time(pid) == start))
-		return;
-	if (!guest_set_frozen(guest, false))
-		complain("fence: thaw %s: %s", guest->key, strerror(errno));
+	if (guest_file(guest->run_dir, guest->key, "frozen", text, sizeof(text)) && strcmp(text, "brief") == 0)
+		worker_add(&recorder, ABANDONED, guest->run_dir, guest->key);
 }
 
 /* Before it renews an expired lease, the daemon marks the guests that other members have taken as `fenced`. */
@@ -161,7 +180,8 @@ static void resume(const struct guest *guest)
 		return;
 	}
 	tell_workers(guest, RESUMED);
-	thaw_unless_wanted(guest);
+	if (!has(guest, "frozen"))
+		thaw(guest);
 }
 
 /* One fence runs per directory. Returns false if it is already running. */
@@ -213,6 +233,7 @@ int command_fence(int argc, char **argv)
 	/* An earlier fence may have left guests frozen. */
 	enum { UNKNOWN, RUNNING, STOPPED } guests = UNKNOWN;
 	const char *run_dir = argv[2];
+	bool has_deputy = false;
 
 	if (argc < 3) {
 		complain("usage: fence RUN-DIR [GENERATION]");
@@ -244,15 +265,19 @@ int command_fence(int argc, char **argv)
 		}
 		if (lease.state == LEASE_NONE && muter.pending == 0 && recorder.pending == 0)
 			return 0;
-		/* The daemon may have died while it had frozen a guest for a copy. */
-		if (deputy_serve(run_dir, &lease) && guests == RUNNING)
-			for_each_with(run_dir, "frozen", thaw_unless_wanted);
+		has_deputy = deputy_serve(run_dir, &lease);
+		if (has_deputy && guests == RUNNING && now_ns(CLOCK_MONOTONIC) > lease.base && recorder.pending == 0)
+			for_each_with(run_dir, "frozen", end_brief_freeze);
 	}
 	/* The host shuts down without its daemon. A reset must not cut that short, and without one nothing may run on. */
 	if (watchdog_is_armed()) {
 		for_each_with(run_dir, "leased", mark);
 		worker_await(&recorder, MARK_PATIENCE_MS);
 		for_each_with(run_dir, "leased", guest_kill);
+	} else if (has_deputy) {
+		/* No daemon will replace this fence before the others take over. */
+		stop_all(run_dir, guests != STOPPED);
+		worker_await(&muter, MARK_PATIENCE_MS);
 	}
 	watchdog_serve(run_dir, false);
 	return 0;

@@ -38,7 +38,7 @@ bool guest_set_frozen(const struct guest *guest, bool is_frozen);
 void guest_kill(const struct guest *guest);
 
 /* fence-worker.c: threads for calls that may block, which must not delay a freeze, a kill or the watchdog. */
-enum action { FROZEN, RESUMED, KILLED, OVER };
+enum action { FROZEN, RESUMED, KILLED, OVER, ABANDONED };
 struct job {
 	enum action action;
 	long long unix_ms;
@@ -58,7 +58,7 @@ void worker_await(struct worker *worker, long long ms);
 /* fence-mute.c: FROZEN makes the NICs of a container drop what they send, and RESUMED ends that. */
 void mute_nics(const struct job *job);
 
-/* fence-deputy.c: call it in each round. Returns true if it has just started the deputy. */
+/* fence-deputy.c: call it in each round. Returns whether the deputy runs. */
 bool deputy_serve(const char *run_dir, const struct lease *lease);
 
 #endif

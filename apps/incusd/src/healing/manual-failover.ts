@@ -17,6 +17,8 @@ import { StoreOf } from '../store.port.js';
 import { Failovers } from './failovers.js';
 import { FenceWait, requireLeaseMs } from './fence-wait.js';
 import { isStartProtected } from '../instances/core/security-keys.js';
+import { may } from '../access/authorizer.js';
+import { SERVER } from '../access/entitlements.js';
 
 /** `POST /1.0/x-replication/NAME/failover`: a move without loss if the instance's member answers, else a failover behind its fence. */
 @Injectable()
@@ -39,6 +41,11 @@ export class ManualFailover {
       if (this.peers.isStalled(node) && this.peers.silentMs(node.identity?.member ?? '') === 0)
         throw new Fault('unavailable', `The system disk of member "${node.name}" has just stalled, and may recover. Try again in 15 s`);
       const isReachable = this.peers.isReachable(node);
+      if (!this.peers.isUp(node) && this.peers.isHostUp(node) && !may(caller, 'can_edit', SERVER))
+        throw new Fault(
+          'forbidden',
+          `Member "${node.name}" runs its instances without its daemon. A failover would stop all of them, so only an administrator may ask for it`,
+        );
       const plan = planReplication(view, found, isSharedPool);
       const chosen = this.failovers.choose(view, plan, { member: member || undefined, isLost: !isReachable });
       if (!isReachable) requireLeaseMs(view, node);

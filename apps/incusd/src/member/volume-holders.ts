@@ -1,7 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { hasFinalFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { RemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
 import { findVolumeById, giveVolumeToMember } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
@@ -10,7 +10,7 @@ import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 
 /** The instance that may still write to an exclusive volume on its offline holder. A new holder would cut it off from its disk. */
 export function possibleWriter(view: View, volume: RemoteVolume): InstanceRecord | undefined {
-  if (!isExclusivePool({ driver: volume.driver, config: {} }) || findFence(view, volume.nodeId ?? 0) !== undefined) return undefined;
+  if (!isExclusivePool({ driver: volume.driver, config: {} }) || hasFinalFence(view, volume.nodeId ?? 0)) return undefined;
   return attachmentsOf(view, volume).find((one) => one.instance.nodeId === volume.nodeId && isOfRunning(one))?.instance;
 }
 

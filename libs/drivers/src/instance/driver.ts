@@ -39,8 +39,8 @@ export interface InstanceHandle {
 export type StopTarget = 'stop' | 'poweroff' | 'reboot' | 'fenced';
 
 export interface FreezeOptions {
-  /** The freeze is for work of this daemon. If the daemon dies, the fence thaws a container. */
-  readonly endsWithDaemon?: boolean;
+  /** The fence thaws a container if the daemon is silent for a whole lease. Ask `isFrozen` before you rely on the freeze. */
+  readonly isBrief?: boolean;
 }
 
 /** The events that a driver reports to the daemon. */

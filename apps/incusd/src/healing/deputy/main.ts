@@ -5,8 +5,8 @@
 import { setTimeout } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { type DeputyOrders, readDeputyOrders, removeDeputyOrders } from '@incus/drivers/instance/lease/deputy-orders.js';
-import { GuestMarks } from '@incus/drivers/instance/lease/guest-marks.js';
 import { type Lease, nsOf, readLease, writeExtension } from '@incus/drivers/instance/lease/lease-file.js';
+import { hasKilledGuests } from '@incus/drivers/instance/lease/fence-journal.js';
 import { DEPUTY_ROUND_MS } from '../terms.js';
 import { LeaseQuestions } from './lease-questions.js';
 
@@ -14,9 +14,6 @@ const runDir = process.argv[2] ?? '';
 
 /** The daemon removes the orders before it lifts a fence. */
 const isInCharge = (lease: Lease): boolean => readDeputyOrders(runDir) !== undefined && readLease(runDir)?.baseNs === lease.baseNs;
-
-/** Only a daemon can start a killed guest again, so the other members have to take over. */
-const hasKilledGuests = (): boolean => GuestMarks.all(runDir).some(({ isFenced }) => isFenced);
 
 async function renewThrough(address: string, lease: Lease, orders: DeputyOrders, questions: LeaseQuestions): Promise<void> {
   // What is read may be as old as the question.
@@ -40,7 +37,8 @@ async function main(): Promise<void> {
     logged.set(address, text);
   };
   for (; isInCharge(lease); await setTimeout(DEPUTY_ROUND_MS)) {
-    if (readLease(runDir)?.state === 'expired' && hasKilledGuests()) continue;
+    // Only a daemon can start a killed guest again, so the other members have to take over.
+    if (hasKilledGuests(runDir)) continue;
     // Each member learns from the question that this host is up.
     for (const address of orders.addresses)
       renewThrough(address, lease, orders, questions).then(

@@ -36,7 +36,7 @@ export class RunningCopies {
     };
     const release = (): Promise<void> => (released ??= resume());
     try {
-      await this.runtime.driver(instance.type).freeze(this.specs.known(instance), { endsWithDaemon: true });
+      await this.runtime.driver(instance.type).freeze(this.specs.known(instance));
       this.runtime.setFrozen(instance.id, true);
       this.events.lifecycle(eventOf(caller, 'instance-paused', instance));
       this.releases.set(instance.id, release);

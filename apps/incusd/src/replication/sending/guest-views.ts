@@ -115,8 +115,10 @@ export class GuestViews {
     const record = { kind: 'instance-freeze', volume } as const;
     await this.changes.begin(record);
     try {
-      await driver.freeze(spec, { endsWithDaemon: true });
+      await driver.freeze(spec, { isBrief: true });
       await work();
+      if (spec.type === 'container' && this.isRunning(instance) && !(await driver.isFrozen(spec)))
+        throw new Fault('internal', 'The instance was resumed during the update');
     } finally {
       await this.changes.end(record, async () => {
         if (!this.isRunning(instance)) return;

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
-import { findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { findFence, hasFinalFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import {
   findVolumeById,
   giveVolumeToMember,
@@ -156,7 +156,7 @@ const runningUser = (view: View, volume: StorageVolumeRecord, member: number) =>
 
 /** The instances of a fenced member have stopped, whatever their rows say. */
 function requireIdle(view: View, volume: StorageVolumeRecord): void {
-  if (volume.nodeId === undefined || findFence(view, volume.nodeId) !== undefined) return;
+  if (volume.nodeId === undefined || hasFinalFence(view, volume.nodeId)) return;
   const user = runningUser(view, volume, volume.nodeId);
   if (user === undefined) return;
   throw conflict(

@@ -1,5 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
-import { findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { hasFinalFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { findNodeById, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { membersWithPool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -40,7 +40,7 @@ export class SharedPool implements PoolSharing {
   }
 
   private async cannotLetGo(node: NodeRecord): Promise<boolean> {
-    if (this.store.readNow((view) => findFence(view, node.id)) !== undefined || !this.peers.isUp(node)) return true;
+    if (this.store.readNow((view) => hasFinalFence(view, node.id)) || !this.peers.isHostUp(node)) return true;
     // Its guests still use their volumes, so a short stall must not cut it off from the pool.
     if (this.peers.isStalled(node)) return this.peers.silentMs(node.identity?.member ?? '') > 0;
     // A member that does not reply is asked again, until it counts as offline.

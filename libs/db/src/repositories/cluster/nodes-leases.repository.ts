@@ -77,6 +77,9 @@ export const isTentative = (view: View, nodeId: number): boolean =>
   hasTable(view, TENTATIVE) &&
   view.get('SELECT 1 FROM nodes_tentative_fences JOIN nodes_fences USING (node_id, token) WHERE node_id = ?', nodeId) !== undefined;
 
+/** Under a tentative fence, the member's guests may simply run on. */
+export const hasFinalFence = (view: View, nodeId: number): boolean => findFence(view, nodeId) !== undefined && !isTentative(view, nodeId);
+
 /** From now on only the member itself lifts its fence. */
 export function finalizeFence(tx: Tx, nodeId: number): void {
   if (hasTable(tx, TENTATIVE)) tx.run('DELETE FROM nodes_tentative_fences WHERE node_id = ?', nodeId);

@@ -11,9 +11,14 @@ export interface FenceAction {
   readonly endedAtMs: number;
 }
 
+const pathOf = (runDir: string): string => join(runDir, 'fence.journal');
+
+/** Whether the fence has killed a guest that no daemon has dealt with. */
+export const hasKilledGuests = (runDir: string): boolean => /^\d+ killed /m.test(contentOf(pathOf(runDir)) ?? '');
+
 /** Hands out each action once, after the lease has returned. */
 export function takeFenceActions(runDir: string): FenceAction[] {
-  const path = join(runDir, 'fence.journal');
+  const path = pathOf(runDir);
   if (!existsSync(path) || !contentOf(path)?.endsWith(' over \n')) return [];
   renameSync(path, `${path}.taken`);
   const actions = parseFenceJournal(contentOf(`${path}.taken`) ?? '');
@@ -22,7 +27,7 @@ export function takeFenceActions(runDir: string): FenceAction[] {
 }
 
 /** A frozen guest that is not resumed was killed, by the fence or by the daemon. A restarted fence repeats lines. */
-export function parseFenceJournal(text: string): FenceAction[] {
+function parseFenceJournal(text: string): FenceAction[] {
   const actions: FenceAction[] = [];
   const frozen = new Map<string, number>();
   const end = (key: string, outcome: FenceAction['outcome'], endedAtMs: number): void => {

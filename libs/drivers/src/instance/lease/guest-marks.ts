@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { inspectProcess, signalProcess } from '../../host/kernel/detached.js';
+import { signalProcess } from '../../host/kernel/detached.js';
 import { existsSync, readdirSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 import type { FreezeOptions } from '../driver.js';
 import { readRunRecord } from '../run-record.js';
@@ -24,10 +24,6 @@ export class GuestMarks {
 
   get isLeased(): boolean {
     return this.has('leased');
-  }
-
-  get isFenced(): boolean {
-    return this.has('fenced');
   }
 
   /** The ID of its instance. Undefined if the fence kills the guest instead of freezing it. */
@@ -57,15 +53,15 @@ export class GuestMarks {
   }
 
   /** Call before the daemon freezes a container, so that the fence does not thaw it. */
-  keepFrozen({ endsWithDaemon = false }: FreezeOptions): void {
-    writeFileSync(this.pathOf('frozen'), endsWithDaemon ? `${process.pid} ${inspectProcess(process.pid)?.startTicks}` : '');
+  keepFrozen({ isBrief = false }: FreezeOptions): void {
+    writeFileSync(this.pathOf('frozen'), isBrief ? 'brief' : '');
   }
 
   allowThaw(): void {
     rmSync(this.pathOf('frozen'), { force: true });
   }
 
-  /** Kills a guest that a different member has taken. It never runs again, even if it takes long to end. */
+  /** Kills a guest that the fence has frozen. It never runs again, even if it takes long to end. */
   async condemn(): Promise<void> {
     writeFileSync(this.pathOf('fenced'), '');
     const record = await readRunRecord(this.runDir, this.key);

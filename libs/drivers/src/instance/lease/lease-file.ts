@@ -33,11 +33,12 @@ export const writeLease = (runDir: string, untilNs: bigint, epoch: string): void
 export const writeExtension = (runDir: string, { baseNs }: Lease, untilNs: bigint): void =>
   replaceContent(join(runDir, 'lease.extended'), `${baseNs} ${untilNs}\n`);
 
+/** The run directory also has a directory for each instance, of any name. */
 export function contentOf(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch (error) {
-    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    if (['ENOENT', 'ENOTDIR', 'EISDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
     throw error;
   }
 }

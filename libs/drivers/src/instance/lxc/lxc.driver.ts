@@ -249,7 +249,9 @@ export class LxcDriver
     const pids = controllerDir(this.host().cgroups, container.groups, 'pids');
     // A fork bomb must not outrun the kill.
     if (pids !== undefined) await writeGroup(pids, 'pids.max', '0').catch(ignoreGone);
-    await killInit(container);
+    const marks = new GuestMarks(this.paths.runDir, spec.key);
+    // The fence kills every process before it thaws them.
+    await (marks.isHeldByFence ? marks.condemn() : killInit(container));
     const timeout = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), KILL_WAIT_MS).unref());
     if ((await Promise.race([container.ended, timeout])) === 'late') throw new Fault('internal', 'The instance did not end in time');
   }
@@ -471,7 +473,8 @@ export class LxcDriver
   /** Removes what a start sets up besides LXC. The records go last; without records, nothing was set up. */
   private async removeHostSide(ref: Pick<InstanceRef, 'key'>): Promise<void> {
     const records = join(this.paths.runDir, ref.key);
-    const isRecorded = await isPresent(records);
+    // With the slash: an instance may have the name of one of the fence's files.
+    const isRecorded = await isPresent(`${records}/`);
     if (isRecorded) {
       await this.proxies.end(ref.key);
       await this.limitsOf(ref).end();

@@ -16,7 +16,7 @@ import type { RunningVm } from '../process/running-vm.js';
 import { filesOf, type QemuPaths } from '../process/vm-start.js';
 import { PciPassthrough } from '../devices/pci-passthrough.js';
 import { lookAtQemu, type QemuHost } from '../host/qemu-host.js';
-import { rm, writeFile } from '../../../host/lanes/files.js';
+import { isPresent, rm, writeFile } from '../../../host/lanes/files.js';
 
 /** A file in a VM's run directory, at both ends of a live migration. */
 const MOVING = 'moving';
@@ -118,6 +118,8 @@ export class QemuRuntime {
     await this.functionsOf({ key }).giveBack();
     await this.helpersOf({ key }).end();
     await this.helpersOf({ key }).confinement.unload();
-    await rm(join(this.paths.runDir, key), { recursive: true, force: true });
+    const records = join(this.paths.runDir, key);
+    // With the slash: an instance may have the name of one of the fence's files.
+    if (await isPresent(`${records}/`)) await rm(records, { recursive: true, force: true });
   }
 }
