@@ -40,6 +40,7 @@ export function endOf(view: View, facts: ClusterFacts, findings: readonly Health
   // Each member has its own part of a pool or network, which can be repaired by itself.
   if (elsewhere !== undefined && url !== '' && !['pool', 'apply'].includes(check))
     return closed(`It is now reported for ${elsewhere.member === '' ? 'the cluster' : quote(elsewhere.member)}`);
+  if (check === 'target') return ofTargets(facts, path.at(-1));
   if (check === 'failover') return ofFailover(facts, member, instance);
   return instance === undefined ? RESOLVED : ofInstance(facts, check, instance);
 }
@@ -76,6 +77,14 @@ function ofGuest({ members, self }: ClusterFacts, instance: InstanceRecord): Fin
   const { instances, unhealthy, unproven = [] } = answer.facts;
   if ([...instances, ...unhealthy].some(isOf(instance)) || unproven.includes(instance.id)) return OPEN;
   return isStarted(instance) ? RESOLVED : STOPPED;
+}
+
+/** The check says nothing about a target whose member is silent. */
+function ofTargets({ listeners = [], members }: ClusterFacts, address: string | undefined): FindingEnd {
+  const targets = listeners.filter((one) => one.address === address).flatMap((one) => one.targets);
+  if (targets.length === 0) return TURNED_OFF;
+  const silent = members.filter(({ answer }) => answer.kind !== 'facts');
+  return targets.some(({ instance }) => silent.some(({ name }) => name === instance?.member)) ? OPEN : RESOLVED;
 }
 
 /** @param instance Undefined for a finding about several instances of the member. */

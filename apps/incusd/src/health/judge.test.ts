@@ -112,6 +112,11 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
     cluster({ members: [member('a', { cutFrom: ['b'] }), member('b', { cutFrom: ['a'], answer: silent(true, 2) }), member('c')] }),
     ['critical link', 'warning member b'],
   ],
+  [
+    'a member that has missed the failover of its instance',
+    withB({ cutFrom: ['c'], answer: answer({ ...unconfirmed, instances: [{ project: 'shop', name: 'x', state: 'stopped' }] }) }),
+    ['critical link', 'warning member b'],
+  ],
   ['an evacuated member', withB({ state: 'evacuated' }), ['warning member b']],
   ['no quorum', onB(unconfirmed, { faultTolerance: -1 }), ['critical quorum']],
   ['no leader', cluster({ members: ['a', 'b'].map((name) => member(name, { answer: answer(unconfirmed) })) }), ['critical quorum']],

@@ -1,6 +1,6 @@
 import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
 import { backups } from './checks/backups.js';
-import type { Check } from './checks/check.js';
+import { type Check, isOutdated } from './checks/check.js';
 import { expiry } from './checks/credentials.js';
 import { etcdQuota, hardware, unrepaired } from './checks/host.js';
 import { clocks, members, quorum, replicas, versions } from './checks/members.js';
@@ -47,12 +47,17 @@ const CHECKS: Readonly<Record<string, Check>> = {
   warning: warnings,
 };
 
+/** These would mislead on a member that has missed a failover. */
+const NEED_CURRENT_DATA: ReadonlySet<string> = new Set(['address', 'target', 'replication', 'failover']);
+
 /** A dead pool can stop thousands of instances. */
 export const FINDINGS_PER_CHECK = 100;
 
 /** Computes the report from the facts alone. */
 export function judge(facts: ClusterFacts): HealthReport {
-  const present = withoutRepeatedWarnings(Object.entries(CHECKS).flatMap(([name, check]) => findingsOf(name, check, facts)));
+  const isStale = facts.members.some((member) => member.name === facts.self && isOutdated(member));
+  const checks = Object.entries(CHECKS).filter(([name]) => !isStale || !NEED_CURRENT_DATA.has(name));
+  const present = withoutRepeatedWarnings(checks.flatMap(([name, check]) => findingsOf(name, check, facts)));
   const all = [...present, ...findingsOf('warning', lastingWarnings, facts)].sort(
     (a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'),
   );

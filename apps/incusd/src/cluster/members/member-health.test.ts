@@ -110,3 +110,11 @@ test('across a cut link, a member is offline only if the leader misses it', () =
   expect(seenByFollower(true)).toMatchObject({ status: 'Offline', message: expect.stringContaining('and the leader "one"') });
   expect(seenByFollower(false)).toMatchObject({ status: 'Online', message: expect.stringContaining('and "one"') });
 });
+
+test('a member whose deputy renews the lease has lost only its daemon', () => {
+  expect(healthOf(node(), { ...observed(false, 30_000), hasDeputy: true }, 20_000)).toMatchObject({
+    status: 'Offline',
+    message: expect.stringContaining('the host is up'),
+    isDaemonAway: true,
+  });
+});

@@ -9,6 +9,8 @@ export interface Health {
   readonly isReachable: boolean;
   /** Set if it is offline for lack of heartbeats. */
   readonly silentMs?: number;
+  /** Its daemon is away, and its host still renews the lease. */
+  readonly isDaemonAway?: boolean;
 }
 
 type Cuts = ReturnType<Peers['cutFrom']>;
@@ -24,6 +26,8 @@ export interface Observation {
   /** Since it reported that the disk of its database does not answer. */
   readonly stalledMs?: number;
   readonly cutFrom?: Cuts;
+  /** Its deputy renews the lease. */
+  readonly hasDeputy?: boolean;
   readonly nowMs: number;
 }
 
@@ -37,7 +41,7 @@ const PHASE_MESSAGES: ReadonlyMap<string, string> = new Map([
 /** The status that operators see. @param thresholdMs A member without a heartbeat for this long is offline. */
 export function healthOf(
   node: NodeRecord,
-  { status, sinceHeartbeatMs, hasLeft, phase = '', stalledMs = 0, cutFrom = [], nowMs }: Observation,
+  { status, sinceHeartbeatMs, hasLeft, phase = '', stalledMs = 0, cutFrom = [], hasDeputy = false, nowMs }: Observation,
   thresholdMs: number,
 ): Health {
   const member = node.identity?.member ?? '';
@@ -48,9 +52,12 @@ export function healthOf(
     return { status: 'Offline', message: 'No heartbeat: the member is no longer in the cluster log', isReachable };
   const silentMs = isReachable ? 0 : sinceHeartbeatMs;
   const cuts = cutFrom.length === 0 ? '' : cutsText(cutFrom);
-  // The leader's view counts for the cluster, whichever member is asked.
-  const leaderMissesMs = status.leader === status.self ? silentMs : (cutFrom.find(({ isLeader }) => isLeader)?.cutMs ?? 0);
-  if (cuts !== '' && leaderMissesMs >= thresholdMs) return { status: 'Offline', message: cuts, isReachable };
+  if (hasDeputy && !isReachable && cuts === '' && node.state === 'created') {
+    const message = `No heartbeat for ${seconds(silentMs)}: the daemon is away, but the host is up and its instances keep running`;
+    return { status: silentMs >= thresholdMs ? 'Offline' : 'Online', message, isReachable, isDaemonAway: true };
+  }
+  if (cuts !== '' && withoutLeaderMs(member, status, cutFrom, silentMs) >= thresholdMs)
+    return { status: 'Offline', message: cuts, isReachable };
   if (cuts === '' && silentMs >= thresholdMs) {
     const heardAt = new Date(nowMs - silentMs).toISOString();
     return { status: 'Offline', message: `No heartbeat for ${seconds(silentMs)} (${heardAt})`, isReachable, silentMs };
@@ -69,6 +76,13 @@ export function healthOf(
     ? (PHASE_MESSAGES.get(phase) ?? 'Fully operational')
     : `No heartbeat for ${seconds(silentMs)}; not yet considered offline`;
   return { status: 'Online', message, isReachable };
+}
+
+/** How long a member with cut links has been without the leader, whose view counts for the cluster. */
+function withoutLeaderMs(member: string, { self, leader }: LogStatus, cuts: Cuts, silentMs: number): number {
+  if (leader === self) return silentMs;
+  const hasLostLeader = member === self && leader === undefined;
+  return cuts.find(({ isLeader }) => isLeader || hasLostLeader)?.cutMs ?? 0;
 }
 
 function cutsText(cuts: Cuts): string {

@@ -109,7 +109,12 @@ export class MembersService {
     const phase = this.peers.presenceOf(node)?.phase;
     const stalledMs = this.peers.stalledMs(member);
     const cutFrom = this.peers.cutFrom(node);
-    const health = healthOf(node, { status, sinceHeartbeatMs, hasLeft, phase, stalledMs, cutFrom, nowMs: clock.nowMs() }, offlineMs);
+    const hasDeputy = this.peers.isHostUp(node) && !this.peers.isUp(node);
+    const health = healthOf(
+      node,
+      { status, sinceHeartbeatMs, hasLeft, phase, stalledMs, cutFrom, hasDeputy, nowMs: clock.nowMs() },
+      offlineMs,
+    );
     if (!health.isReachable && this.store.readNow((view) => isDeclaredOff(view, node.id)))
       return { status: 'Offline', message: 'Marked as off until it returns', isReachable: false };
     // Other members may still reach it: only the leader's view counts for the cluster.

@@ -19,6 +19,10 @@ export const ofEachMember =
       member.answer.kind === 'facts' ? check(member.answer.facts, member, cluster).map((found) => ({ ...found, member: member.name })) : [],
     );
 
+/** It is cut off from the leader, so its database may lack a failover of its instances. */
+export const isOutdated = ({ answer, cutFrom = [] }: Member): boolean =>
+  cutFrom.length > 0 && answer.kind === 'facts' && !answer.facts.replica.isCurrent;
+
 /** @param verb Such as `storage info`. @param scope Flags that are left out where they are the default. */
 export function incus(
   verb: string,

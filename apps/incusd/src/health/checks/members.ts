@@ -1,7 +1,7 @@
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../access/caller.js';
 import type { Answer, ClusterFacts, Member } from '../facts/cluster-facts.js';
-import { type Check, counted, duration, type Finding, incus, named, ofEachMember, onHost, READ_LOG, RESTART } from './check.js';
+import { type Check, counted, duration, type Finding, incus, isOutdated, named, ofEachMember, onHost, READ_LOG, RESTART } from './check.js';
 
 /** As in the alerts `IncusApplyLag` and `IncusClockSkew`. */
 const LAG_ENTRIES = 1_000;
@@ -89,7 +89,12 @@ export const members: Check = (facts) =>
     })),
   );
 
-function availability({ name, answer, cutFrom = [] }: Member): Finding[] {
+function availability(member: Member): Finding[] {
+  const { name, answer } = member;
+  if (isOutdated(member)) {
+    const message = 'The member is cut off from the leader: its data is out of date, and its instances may have failed over';
+    return [{ severity: 'warning', message, advice: 'Repair the link. Until then, ask a different member', commands: [incus('list')] }];
+  }
   if (answer.kind === 'stalled') return [stalledDisk(name, answer)];
   if (answer.kind === 'error') {
     const message = `The daemon runs, but could not be checked: ${answer.message}`;
@@ -98,7 +103,11 @@ function availability({ name, answer, cutFrom = [] }: Member): Finding[] {
     ];
   }
   if (answer.kind !== 'silent') return [];
-  if (cutFrom.length > 0) {
+  if (answer.isDaemonAway === true) {
+    const message = 'The daemon is away, but its host is up. Its instances keep running, and are neither managed nor replicated';
+    return [{ severity: 'warning', message, advice: `Read the log and restart the daemon ${onHost(name)}`, commands: [READ_LOG, RESTART] }];
+  }
+  if (hasCutLink(member)) {
     const message = 'The member runs, but could not be checked across the cut link';
     return [{ severity: 'warning', message, advice: 'Ask a member that reaches it', commands: [incus('cluster health')] }];
   }

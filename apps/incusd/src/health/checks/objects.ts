@@ -3,7 +3,7 @@ import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { link } from '../../access/caller.js';
 import type { InstanceTrouble } from '../../member/member-facts.js';
 import type { AppliedObject } from '../../member/apply-failures.js';
-import { type Check, duration, type Finding, incus, named, ofEachMember, onHost } from './check.js';
+import { type Check, duration, type Finding, incus, isOutdated, named, ofEachMember, onHost } from './check.js';
 
 const APPLIED: Readonly<Record<AppliedObject['type'], { readonly noun: string; readonly path: string; readonly edit: string }>> = {
   network: { noun: 'Network', path: 'networks', edit: 'network edit' },
@@ -48,8 +48,10 @@ function troubleOf({ project, name, state, exitStatus }: InstanceTrouble): Omit<
   };
 }
 
-export const instances: Check = ofEachMember((own) =>
-  own.instances.map((one) => ({ severity: 'critical', entity_url: link(one.project, 'instances', one.name), ...troubleOf(one) })),
+export const instances: Check = ofEachMember((own, member) =>
+  own.instances
+    .filter(({ state }) => state !== 'stopped' || !isOutdated(member))
+    .map((one) => ({ severity: 'critical', entity_url: link(one.project, 'instances', one.name), ...troubleOf(one) })),
 );
 
 export const healthChecks: Check = ofEachMember((own) =>

@@ -15,6 +15,8 @@ export type Answer =
       readonly kind: 'silent';
       readonly message: string;
       readonly isOffline: boolean;
+      /** Its host is up and its instances run, so it does not count as offline. */
+      readonly isDaemonAway?: boolean;
       readonly instances: number;
       readonly silentMs?: number | undefined;
     }

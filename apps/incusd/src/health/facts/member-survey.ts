@@ -81,10 +81,17 @@ export class MemberSurvey {
   }
 
   private silence(node: NodeRecord): Answer {
-    const { status, message, silentMs } = this.members.healthOf(node);
+    const { status, message, silentMs, isDaemonAway = false } = this.members.healthOf(node);
     const instances = this.store
       .readNow((view) => listInstancesOfMember(view, node.id))
       .filter(({ config }) => node.state !== 'evacuated' && config['volatile.last_state.power'] === 'RUNNING');
-    return { kind: 'silent', message, silentMs, isOffline: status === 'Offline', instances: instances.length };
+    return {
+      kind: 'silent',
+      message,
+      silentMs,
+      isDaemonAway,
+      isOffline: status === 'Offline' && !isDaemonAway,
+      instances: instances.length,
+    };
   }
 }
