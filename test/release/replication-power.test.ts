@@ -20,6 +20,13 @@ const untilHealthSays = (text: string): Promise<void> =>
 
 async function launch(...names: Member[]): Promise<void> {
   for (const name of names) pair.member(name).spawn();
+  // Daemons that start side by side take longer than one.
+  await until(
+    () => names.every((name) => existsSync(join(pair.member(name).dir, 'unix.socket'))),
+    3 * WAIT_MS,
+    'the sockets',
+    SLOW_POLL_MS,
+  );
   for (const name of names) await pair.member(name).becomeReady();
 }
 

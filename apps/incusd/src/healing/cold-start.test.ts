@@ -24,6 +24,7 @@ let store: Store;
 let coldStart: ColdStart;
 let ids: { readonly a: number; readonly b: number };
 let isServing: boolean;
+let presence: { readonly phase: string } | undefined;
 let nowMs: number;
 
 /** This daemon has just started. `web` is on `a`, and has a copy on `b`. */
@@ -37,9 +38,16 @@ beforeEach(async () => {
     return { a, b };
   });
   isServing = false;
+  presence = undefined;
   nowMs = performance.now();
   jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
-  const peers = { gate: { has: () => true }, others: () => nodesNow(store), isServing: () => isServing, isHostUp: () => false };
+  const peers = {
+    gate: { has: () => true },
+    others: () => nodesNow(store),
+    isServing: () => isServing,
+    isHostUp: () => false,
+    presenceOf: () => presence,
+  };
   coldStart = new ColdStart(store, peers as unknown as Peers, pino({ level: 'silent' }));
 });
 afterEach(async () => {
@@ -72,6 +80,8 @@ test('an older copy waits ten minutes for a member that has not returned', async
 test('a member that has served is awaited again only after a lasting loss of the majority', async () => {
   await obstacleAfter(0);
   isServing = true;
+  expect(await obstacleAfter(1)).toBeDefined();
+  presence = { phase: 'serving' };
   expect(await obstacleAfter(1)).toBeUndefined();
   isServing = false;
   loseMajority(2);

@@ -72,7 +72,9 @@ export class ColdStart {
     for (const node of others) {
       const known = this.members.get(node.id);
       const runsWithoutDaemon = this.peers.isHostUp(node) && !this.peers.isUp(node);
-      if (this.peers.isServing(node) || runsWithoutDaemon) this.members.set(node.id, 'served');
+      // A member that starts is heard a moment before its note says so.
+      const isServing = this.peers.isServing(node) && this.peers.presenceOf(node) !== undefined;
+      if (isServing || runsWithoutDaemon) this.members.set(node.id, 'served');
       // The leader may have seen an outage that this member has not.
       else if (known === undefined || (known === 'served' && this.recordedEnd(node) !== undefined)) this.members.set(node.id, nowMs);
     }
