@@ -23,7 +23,7 @@ const STOPPED = closed('The instance is stopped');
 const TURNED_OFF = closed('It is no longer configured');
 
 /** These compare members, so a finding about one of them vanishes when a different one does not answer. */
-const ACROSS_MEMBERS: ReadonlySet<string> = new Set(['link', 'mesh', 'clock']);
+const ACROSS_MEMBERS: ReadonlySet<string> = new Set(['link', 'mesh', 'target', 'clock']);
 
 export function endOf(view: View, facts: ClusterFacts, findings: readonly HealthFinding[], subject: Subject): FindingEnd {
   const { check, member, entity_url: url } = subject;

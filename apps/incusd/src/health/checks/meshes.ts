@@ -71,7 +71,7 @@ function largeMtu(ends: readonly End[]): Finding[] {
     {
       ...{ severity: 'warning', member: end.member },
       message: `The MTU of ${networkOf(end)} is ${end.mtu}, but the member's cluster interface carries only ${end.mtuMax} through the tunnel`,
-      advice: "Let the MTU follow the underlay, or raise that of the members' interfaces. Restart the instances afterwards",
+      advice: "Let the MTU follow the underlay, or raise that of the members' interfaces",
       commands: [incus('network unset', [end.name, 'bridge.mtu'], { project: end.project })],
     },
   ];
@@ -151,7 +151,6 @@ const unreachable = (end: End, others: readonly End[]): Finding => ({
 const smallOnly = (end: End, others: readonly End[]): Finding => ({
   severity: 'critical',
   message: `Packets of ${end.mtu} bytes are lost between ${quote(end.member)} and ${names(others)} on ${networkOf(end)}, and small ones pass`,
-  advice:
-    "A switch or router between them has a smaller MTU than their interfaces. Raise it, or lower the network's and restart its instances",
+  advice: "A switch or router between them has a smaller MTU than their interfaces. Raise it, or lower the network's",
   commands: [incus('network set', [end.name, 'bridge.mtu=BYTES'], { project: end.project })],
 });

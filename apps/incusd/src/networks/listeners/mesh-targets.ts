@@ -17,7 +17,7 @@ import type { Peers } from '../../member/peers.js';
 /** Their changes can change the listeners of mesh networks. */
 export const LISTENER_TABLES: readonly string[] = ['networks', 'networks_forwards', 'networks_forwards_config', 'networks_load_balancers'];
 
-type Members = Pick<Peers, 'find' | 'isUp'>;
+type Members = Pick<Peers, 'find' | 'isHostUp'>;
 
 /** The mesh networks that have forwards or load balancers, each with their addresses. */
 export function listeningMeshes(view: View): (NetworkRecord & { readonly listenAddresses: readonly string[] })[] {
@@ -69,7 +69,7 @@ function withStatus(view: View, { networkId, listenAddress, backends, ports }: L
     const port = portAt(view, networkId, address);
     if (!port?.instanceId) return 'vacant';
     const [status = 'unknown', node] = [findBackend(view, port.instanceId)?.status, members.find(port.nodeId)];
-    return status === 'offline' || node === undefined || members.isUp(node) ? status : 'silent';
+    return status === 'offline' || node === undefined || members.isHostUp(node) ? status : 'silent';
   };
   return { listenAddress, ports, backends: backends.map((backend) => ({ ...backend, status: statusOf(backend.target_address) })) };
 }

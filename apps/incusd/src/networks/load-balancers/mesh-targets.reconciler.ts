@@ -58,7 +58,7 @@ export class MeshTargetsReconciler {
 
   private followMembers(): void {
     if (this.networks?.length === 0) return;
-    const reachable = String(this.peers.others().flatMap((node) => (this.peers.isUp(node) ? [node.id] : [])));
+    const reachable = String(this.peers.others().flatMap((node) => (this.peers.isHostUp(node) ? [node.id] : [])));
     if (reachable !== this.reachable) void this.passes.now();
     this.reachable = reachable;
   }
