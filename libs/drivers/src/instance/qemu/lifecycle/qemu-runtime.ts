@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import type { ChangeRecords } from '../../../disk/changes/change-records.js';
-import { isPresent } from '../../../host/files/if-present.js';
 import type { DriverEvents, InstanceRef } from '../../driver.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { Proxies } from '../../proxies/proxies.js';
