@@ -27,7 +27,9 @@ export class Clients {
   constructor(private readonly directory: string) {}
 
   run(invocation: Invocation): Promise<Reply> {
-    const client = this.idle.pop() ?? this.start();
+    const idle = this.idle.pop();
+    // A signal to the process group also ends the idle clients.
+    const client = idle?.connected === true ? idle : this.start();
     return new Promise((resolve) => {
       const timer = setTimeout(() => client.kill('SIGKILL'), COMMAND_MS);
       const onExit = (): void => {
