@@ -15,7 +15,14 @@ test('a copy that is completed while an exemption is being committed can be used
     let lock: Promise<void> | undefined;
     const runtime = { exclusiveSoon: (_id: number, _kind: string, work: () => Promise<void>) => (lock = lock?.then(work) ?? work()) };
     const specs = { leaseExempt: new Set(), volumeOf: () => ({ key: 'web' }), isLeased: () => false };
-    const leases = new GuestLeases(store, { id: a } as never, runtime as never, specs as never, { paths: { run: directory } } as never);
+    const leases = new GuestLeases(
+      store,
+      { id: a } as never,
+      runtime as never,
+      specs as never,
+      { paths: { run: directory } } as never,
+      {} as never,
+    );
     await Promise.all([leases.exempt(id, () => true), leases.forCommit(id, () => Promise.resolve())]);
     expect([store.readNow((view) => isExempt(view, id, a)), specs.leaseExempt.size]).toEqual([false, 0]);
   } finally {
