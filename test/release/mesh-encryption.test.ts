@@ -52,13 +52,14 @@ afterAll(async () => {
   await mesh.dispose();
 });
 
-test('one key takes plain VXLAN off the LAN, and running instances keep their larger MTU', async () => {
+test('one key takes plain VXLAN off the LAN, and running instances get the smaller MTU', async () => {
   startCapture();
   await mesh.untilReaches('c1', 'c2');
   expect(captured().plain).toBeGreaterThan(0);
   pair.ok('network', 'set', 'net0', 'mesh.encrypted=true');
   startCapture();
   await mesh.untilReaches('c1', 'c2');
+  for (const name of ['c1', 'c2']) await mesh.untilWorks(name, 'grep -x 1370 /sys/class/net/eth0/mtu');
   expect(mesh.inGuest('c1', 'ping -c1 -W5 -s 1422 c2').status).toBe(0);
   expect(captured().encrypted).toBeGreaterThan(0);
   expect(captured().plain).toBe(0);

@@ -30,6 +30,15 @@ const setTarget = (instance: string): string =>
   pair.ok('network', 'forward', 'set', 'net0', FORWARD, `target_address=${mesh.addressOf(instance)}`);
 const answerers = (): string[] => [...new Set([1, 2, 3, 4].map(() => lan.fetch(BALANCER).split(' ')[0] ?? ''))].sort();
 
+function untilPinged(instance: string): Promise<void> {
+  const echoes = (): number => {
+    const [names = '', counts = ''] = mesh.inGuest(instance, 'grep ^Icmp: /proc/net/snmp').stdout.split('\n');
+    return Number(counts.split(' ')[names.split(' ').indexOf('InEchos')]);
+  };
+  const before = echoes();
+  return until(() => echoes() > before, 30_000, `a ping to reach ${instance}`);
+}
+
 function untilBackend(name: string, status: string): Promise<void> {
   const state = (): NetworkLoadBalancerState => JSON.parse(pair.ok('query', `/1.0/networks/net0/load-balancers/${BALANCER}/state`));
   return until(() => state().backend_health[name]?.ports[0]?.status === status, 30_000, `${name} to be ${status}`);
@@ -128,6 +137,26 @@ test('the address stays on its server through a restart of the daemon', async ()
   const isRenewed = (): boolean => /valid_lft [012]sec/.test(mesh.onHost(holder, `ip -o address show to ${FORWARD}`).stdout);
   await until(isRenewed, 30_000, 'the new daemon to renew the address');
   expect(await lan.holderOf(FORWARD)).toBe(holder);
+});
+
+test('a host without a daemon gives way when the target changes', async () => {
+  const former = await lan.holderOf(FORWARD6);
+  const other = otherThan(former);
+  const target = `target_address=${mesh.addressOf('c1', 6)}`;
+  await pair.member(former).stop();
+  pair.member(other).ok(['network', 'forward', 'set', 'net0', FORWARD6, target]);
+  await until(() => lan.has(other, FORWARD6) && !lan.has(former, FORWARD6), 60_000, 'the address to move');
+  await pair.member(former).launch();
+});
+
+test('a client that keeps sending follows a change of the target', async () => {
+  setTarget('c1');
+  // All echo requests of one process are one tracked connection, like the packets of a UDP socket.
+  mesh.inGuest('c2', `ping ${FORWARD} </dev/null >/dev/null 2>&1 & echo $! >/ping.pid`);
+  await untilPinged('c1');
+  setTarget('c2');
+  await untilPinged('c2');
+  mesh.inGuest('c2', 'kill $(cat /ping.pid)');
 });
 
 test('a frozen daemon loses its address before the other server has it', async () => {

@@ -120,3 +120,8 @@ test('a VM keeps its connections with a container and through a forward when it 
   }
   expect(ok(m1, 'list v1 -f csv -c sL')).toBe('RUNNING,m1');
 });
+
+test('a running VM and a running container get a lower MTU', async () => {
+  ok(m1, 'network set net0 bridge.mtu=1400');
+  for (const name of ['v1', 'c1']) await untilWorks(name, 'grep -x 1400 /sys/class/net/eth0/mtu');
+});
