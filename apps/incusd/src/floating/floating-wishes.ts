@@ -8,10 +8,11 @@ import { takingQuorumAlong } from '../healing/leaving-quorum.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { LanOf } from '../networks/listeners/lan.port.js';
 import { API_ADDRESS_KEY, floats } from '../networks/listeners/listener-checks.js';
-import { listeningMeshes, portAt, targetsByListener } from '../networks/listeners/mesh-targets.js';
+import { listeningMeshes, portAt } from '../networks/listeners/mesh-targets.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../networks/network-drivers.port.js';
 import { ServerConfigService } from '../server/server-config.service.js';
 import { StoreOf } from '../store.port.js';
+import { targetsByListener } from '../networks/mesh/listener-targets.js';
 import { ApiRules } from './api-rules.js';
 import type { Rivals } from './floating-leases.js';
 

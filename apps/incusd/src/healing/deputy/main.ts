@@ -2,6 +2,7 @@
  * `incusd-deputy RUN-DIR`: renews the lease through the other members while this member's daemon does not. The fence starts it, and it
  * ends when the daemon has written the lease again. See docs/decisions/0093-freeze-first.md.
  */
+// eslint-disable-next-line no-restricted-imports -- the daemon's clock would load NestJS
 import { setTimeout } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { type DeputyOrders, readDeputyOrders, removeDeputyOrders } from '@incus/drivers/instance/lease/deputy-orders.js';

@@ -11,7 +11,8 @@ import { canonicalValue } from '@incus/drivers/network/addresses/canonical-value
 import { hasAddress, linkAddresses } from '@incus/drivers/network/floating/lan.js';
 import type { AddressFacts } from '../../member/member-facts.js';
 import { API_ADDRESS_KEY, floats } from '../../networks/listeners/listener-checks.js';
-import { listeningMeshes, portAt, targetsByListener } from '../../networks/listeners/mesh-targets.js';
+import { listeningMeshes, portAt } from '../../networks/listeners/mesh-targets.js';
+import { targetsByListener } from '../../networks/mesh/listener-targets.js';
 
 export interface TargetFacts {
   readonly address: string;

@@ -29,8 +29,8 @@ import { hasAddress, type Lan, linkFor } from '@incus/drivers/network/floating/l
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { until } from '../../deadline.js';
 import { StoreOf } from '../../store.port.js';
+import { targetsByListener } from '../mesh/listener-targets.js';
 import { LanOf } from './lan.port.js';
-import { targetsByListener } from './mesh-targets.js';
 
 export const LISTENERS_KEY = 'restricted.networks.mesh.listeners';
 export const API_ADDRESS_KEY = 'core.https_floating_address';

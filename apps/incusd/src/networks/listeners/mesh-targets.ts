@@ -10,9 +10,9 @@ import type { View } from '@incus/db/store/store.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { parsePorts } from '@incus/drivers/network/addresses/port-ranges.js';
 import type { BackendStatus, MeshBalancer, MeshListeners } from '@incus/drivers/network/config/mesh-spec.js';
-import { targetsOf } from '@incus/drivers/network/firewall/forward-rules.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import type { Peers } from '../../member/peers.js';
+import { targetsByListener } from '../mesh/listener-targets.js';
 
 /** Their changes can change the listeners of mesh networks. */
 export const LISTENER_TABLES: readonly string[] = ['networks', 'networks_forwards', 'networks_forwards_config', 'networks_load_balancers'];
@@ -34,13 +34,6 @@ export function listeningMeshes(view: View): (NetworkRecord & { readonly listenA
 /** Undefined if the address is not allocated to a NIC, even if a guest has configured it. */
 export const portAt = (view: View, network: number, address: string): MeshPortRecord | undefined =>
   findPortWith(view, network, address.includes(':') ? 'ipv6' : 'ipv4', canonicalValue(address));
-
-/** The target addresses of each listen address of a network. */
-export const targetsByListener = (view: View, network: number): Map<string, string[]> =>
-  new Map([
-    ...listNetworkForwards(view, network).map((one) => [one.listenAddress, targetsOf(one).filter(Boolean)] as const),
-    ...listLoadBalancers(view, network).map((one) => [one.listenAddress, one.backends.map((backend) => backend.target_address)] as const),
-  ]);
 
 /** Changes whenever a member needs new rules or entries to serve a listen address. */
 export function routingOf(view: View, address: string): string {

@@ -6,7 +6,7 @@ import type { View } from '@incus/db/store/store.js';
 import { contains, eui64Address, formatIp, type IpAddress, nthAddress, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { type BridgeSettings, bridgeSettings, type FamilySettings } from '@incus/drivers/network/config/bridge-settings.js';
 import { type IpRange, parseRange } from '@incus/drivers/network/config/network-rules.js';
-import { targetsByListener } from '../listeners/mesh-targets.js';
+import { targetsByListener } from './listener-targets.js';
 
 export type Field = 'ipv4' | 'ipv6';
 export const FIELDS: readonly Field[] = ['ipv4', 'ipv6'];
