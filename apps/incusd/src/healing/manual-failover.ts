@@ -19,6 +19,7 @@ import { FenceWait, requireLeaseMs } from './fence-wait.js';
 import { isStartProtected } from '../instances/core/security-keys.js';
 import { may } from '../access/authorizer.js';
 import { SERVER } from '../access/entitlements.js';
+import { requireSilentHost } from './silent-host.js';
 
 /** `POST /1.0/x-replication/NAME/failover`: a move without loss if the instance's member answers, else a failover behind its fence. */
 @Injectable()
@@ -38,14 +39,12 @@ export class ManualFailover {
       const found = getInstance(view, caller.project, name);
       checkTarget(view, caller, member);
       const node = getNode(view, found.location);
-      if (this.peers.isStalled(node) && this.peers.silentMs(node.identity?.member ?? '') === 0)
+      const silentMs = this.peers.silentMs(node.identity?.member ?? '');
+      if (this.peers.isStalled(node) && silentMs === 0)
         throw new Fault('unavailable', `The system disk of member "${node.name}" has just stalled, and may recover. Try again in 15 s`);
       const isReachable = this.peers.isReachable(node);
-      if (!this.peers.isUp(node) && this.peers.isHostUp(node) && !may(caller, 'can_edit', SERVER))
-        throw new Fault(
-          'forbidden',
-          `Member "${node.name}" runs its instances without its daemon. A failover would stop all of them, so only an administrator may ask for it`,
-        );
+      if (!this.peers.isUp(node) && !may(caller, 'can_edit', SERVER))
+        requireSilentHost(node.name, { isHostUp: this.peers.isHostUp(node), silentMs });
       const plan = planReplication(view, found, isSharedPool);
       const chosen = this.failovers.choose(view, plan, { member: member || undefined, isLost: !isReachable });
       if (!isReachable) requireLeaseMs(view, node);
