@@ -235,6 +235,7 @@ async function runDaemon(given: Flags): Promise<void> {
   await stopRequested(lifecycle);
   log.info('stopping');
   announce(lifecycle.phase === 'draining' ? 'draining' : 'stopping');
+  if (lifecycle.stopRequest.isClusterWide === true) serviceManager.stopping();
   serviceManager.takesUpTo(settings.restartPatienceMs);
   await roles.handOver();
   const stopAccepting = (): void => {

@@ -54,6 +54,6 @@ export class SlowAnswers implements Transport {
   }
 }
 
-/** An operation is waited for with its own progress, and an upload is answered at its end. */
+/** An operation is waited for with its own progress, and an upload or a cluster shutdown is answered at its end. */
 const takesLong = ({ path, body }: TransportRequest): boolean =>
-  /\/wait(\?|$)/.test(path) || (typeof body === 'object' && !(body instanceof Uint8Array));
+  /\/(wait|cluster\/x-shutdown)(\?|$)/.test(path) || (typeof body === 'object' && !(body instanceof Uint8Array));

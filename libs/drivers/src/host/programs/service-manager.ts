@@ -46,6 +46,11 @@ export class ServiceManager {
     this.tell('READY=1');
   }
 
+  /** The daemon ends by itself. systemd then skips `ExecStop`, whose client would wait at a socket that nobody serves. */
+  stopping(): void {
+    this.tell('STOPPING=1');
+  }
+
   /** Asks for time until the process ends, again and again: the instances of a host that goes down have time limits of their own. */
   takesLong(): void {
     const extend = (): void => this.tell(`EXTEND_TIMEOUT_USEC=${EXTENSION_MS * 1000}`);
