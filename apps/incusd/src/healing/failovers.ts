@@ -91,7 +91,11 @@ export class Failovers {
       reasons.push(`${node.name}: ${reason}`);
     }
     if (reasons.length > 0) throw conflict(`No copy of instance ${quote(name)} can be started. ${reasons.join('; ')}`);
-    throw conflict(`Instance ${quote(name)} has no complete copy${member === undefined ? '' : ` on ${quote(member)}`}`);
+    const mayFallBack = isLost && plan.replicas.some(({ state }) => state === 'diverged');
+    const advice = `. Wait for ${quote(location)}. If it is gone for good, "incus cluster remove --force ${location}" goes back to the data from before the last failover`;
+    throw conflict(
+      `Instance ${quote(name)} has no complete copy${member === undefined ? '' : ` on ${quote(member)}`}${mayFallBack ? advice : ''}`,
+    );
   }
 
   /** The caller has waited until the member's lease is over. @throws Fault `conflict` when the member is back */

@@ -19,6 +19,11 @@ interface Row {
 const failoverText = ({ last_failover: last }: InstanceReplication): string =>
   last === null ? '' : `${localDate(last.at)} from ${last.from}, lost up to ${ageText(last.lost_seconds)}`;
 
+function outlookOf({ instance, copy }: Row): string {
+  if (copy?.status === 'pending' || copy?.status === 'diverged') return 'BLOCKED';
+  return instance.automatic_failover ? 'AUTOMATIC' : 'MANUAL';
+}
+
 const DEFAULT_COLUMNS = 'nLcsaiAE';
 const COLUMNS: Readonly<Record<string, Column<Row>>> = {
   e: { name: 'PROJECT', show: (it) => it.instance.project },
@@ -30,7 +35,7 @@ const COLUMNS: Readonly<Record<string, Column<Row>>> = {
   i: { name: 'INTERVAL', show: (it) => ageText(it.instance.interval_seconds) },
   b: { name: 'SENT', show: (it) => (it.copy?.taken_at ? binarySize(it.copy.sent_bytes) : '') },
   d: { name: 'DURATION', show: (it) => (it.copy?.taken_at ? `${it.copy.duration_seconds.toFixed(1)}s` : '') },
-  A: { name: 'FAILOVER', show: (it) => (it.instance.automatic_failover ? 'AUTOMATIC' : 'MANUAL') },
+  A: { name: 'FAILOVER', show: outlookOf },
   f: { name: 'LAST FAILOVER', show: (it) => failoverText(it.instance) },
   E: { name: 'ERROR', show: (it) => it.copy?.error || it.instance.error },
 };

@@ -6,9 +6,12 @@ import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { StoreOf } from '../../store.port.js';
 import { ReplicaErrors } from '../core/replica-errors.js';
+import { isUnanswered } from '../../member/unanswered.js';
 import { RoleChanges } from './role-changes.js';
 
 const RETRY_MS = { first: 1_000, max: 60_000 };
+/** An attempt costs nothing while the other member is away, and the instance has no copy until one succeeds. */
+const UNANSWERED_RETRY_MS = 4_000;
 /** A member that returns may have hundreds of instances to send back. */
 const RESCUES_AT_ONCE = 2;
 
@@ -72,7 +75,11 @@ export class ReplicasReconciler {
 
   private async attempt(row: ReplicaRecord): Promise<void> {
     const work = row.state === 'promoting' ? this.changes.promote(row) : this.changes.leave(row);
-    await work.catch((error: unknown) => (this.unwatch === undefined ? undefined : this.errors.record(row.id, error)));
+    let pauseMsMax = RETRY_MS.max;
+    await work.catch(async (error: unknown) => {
+      if (isUnanswered(error)) pauseMsMax = UNANSWERED_RETRY_MS;
+      if (this.unwatch !== undefined) await this.errors.record(row.id, error);
+    });
     if (this.underway.get(row.id)?.row !== row) return;
     this.underway.delete(row.id);
     if (this.unwatch === undefined) return;
@@ -84,7 +91,7 @@ export class ReplicasReconciler {
       retry.timer = undefined;
       this.reconcile();
     };
-    retry.timer = clock.after(Math.min(RETRY_MS.first * 2 ** count, RETRY_MS.max), again);
+    retry.timer = clock.after(Math.min(RETRY_MS.first * 2 ** count, pauseMsMax), again);
     this.retries.set(row.id, retry);
     this.reconcile();
   }
