@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { nsOf, readLease } from '@incus/drivers/instance/lease/lease-file.js';
 import { loseAndRestore } from '../fixtures/failover-scenario.js';
@@ -30,7 +31,10 @@ test('a container runs on without its daemon, and is only frozen while no member
   const run = join(daemon.dir, 'run');
   const init = processIn(join(run, 'web/init'));
   const isRenewedFor = (ms: number, lease = readLease(run)): boolean => lease !== undefined && lease.untilNs > lease.baseNs + nsOf(ms);
+  // As if it died while it had paused the container for a copy.
+  pair.ok('pause', 'web');
   await daemon.crash();
+  writeFileSync(join(run, 'web/frozen'), `${process.pid} 1`);
   await until(() => isRenewedFor(15_000) && pair.isActiveOn('m1', 'web'), 60_000, 'the deputy to outlast the threshold');
   await daemon.launch();
 

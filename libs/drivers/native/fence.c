@@ -10,10 +10,10 @@
  *   RUN-DIR/lease.extended  from the deputy (fence-deputy.c): the time in `lease`, and a later one that replaces it
  *   RUN-DIR/KEY/leased      this instance is one that others may start; in it is the epoch in which its start began
  *   RUN-DIR/KEY/init        its processes, see hook.c
- *   RUN-DIR/KEY/freezable   unless the file is empty, it is frozen instead of killed, and goes on with the lease
- *   RUN-DIR/KEY/frozen      the daemon has frozen this container itself. With "brief", only while the daemon works
+ *   RUN-DIR/KEY/freezable   with the ID of the instance in it, it is frozen instead of killed, and goes on with the lease
+ *   RUN-DIR/KEY/frozen      the daemon has frozen this container itself. If the file names its process, only while that works
  *   RUN-DIR/KEY/fenced      it did not end by itself
- *   RUN-DIR/fence.journal   written here, a line for each action: Unix milliseconds, the action and the key
+ *   RUN-DIR/fence.journal   written here, a line for each action: Unix milliseconds, the ID or 0, the action and the key
  *
  * It also keeps the host's watchdog from firing, see watchdog.c.
  *
@@ -27,6 +27,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mman.h>
@@ -57,6 +58,7 @@ static void thaw_abandoned(const struct job *job)
 	if (unlink(path) < 0 || lease_read(job->run_dir).state != LEASE_HELD || !guest_open(&guest, job->run_dir, job->key))
 		return;
 	thaw(&guest);
+	complain("fence: thawed %s, which the daemon had left frozen", job->key);
 	close(guest.init.pidfd);
 }
 
@@ -64,7 +66,7 @@ static void record(const struct job *job)
 {
 	static const char *const names[] = { [FROZEN] = "frozen", [RESUMED] = "resumed", [KILLED] = "killed", [OVER] = "over" };
 	bool begins_journal = job->action == FROZEN || job->action == KILLED;
-	char path[PATH_MAX];
+	char path[PATH_MAX], id[32] = "";
 	int fd;
 
 	if (job->action == ABANDONED) {
@@ -76,11 +78,13 @@ static void record(const struct job *job)
 		if ((fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600)) >= 0)
 			close(fd);
 	}
+	if (job->action == FROZEN)
+		guest_file(job->run_dir, job->key, "freezable", id, sizeof(id));
 	snprintf(path, sizeof(path), "%s/fence.journal", job->run_dir);
 	fd = open(path, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW | (begins_journal ? O_CREAT : 0), 0600);
 	if (fd < 0 && errno == ENOENT)
 		return;
-	if (fd < 0 || dprintf(fd, "%lld %s %s\n", job->unix_ms, names[job->action], job->key) < 0)
+	if (fd < 0 || dprintf(fd, "%lld %lld %s %s\n", job->unix_ms, atoll(id), names[job->action], job->key) < 0)
 		complain("fence: %s: %s", path, strerror(errno));
 	if (fd >= 0)
 		close(fd);
@@ -129,7 +133,14 @@ static bool freeze(const struct guest *guest)
 
 static void begin_freeze(const struct guest *guest)
 {
-	if (freeze(guest))
+	char holder[2];
+
+	if (!freeze(guest))
+		return;
+	/* A user has paused it, so there is nothing to report. */
+	if (guest_file(guest->run_dir, guest->key, "frozen", holder, sizeof(holder)) && holder[0] == '\0')
+		worker_add(&muter, FROZEN, guest->run_dir, guest->key);
+	else
 		tell_workers(guest, FROZEN);
 }
 
@@ -166,9 +177,13 @@ static void stop_all(const char *run_dir, bool is_first)
 /* A daemon that has died or hangs must not keep a container frozen for its copy. */
 static void end_brief_freeze(const struct guest *guest)
 {
-	char text[16];
+	char text[64];
+	unsigned long long start;
+	int pid;
 
-	if (guest_file(guest->run_dir, guest->key, "frozen", text, sizeof(text)) && strcmp(text, "brief") == 0)
+	if (!guest_file(guest->run_dir, guest->key, "frozen", text, sizeof(text)) || sscanf(text, "%d %llu", &pid, &start) != 2)
+		return;
+	if (task_start_time(pid) != start || now_ns(CLOCK_MONOTONIC) > lease_read(guest->run_dir).base)
 		worker_add(&recorder, ABANDONED, guest->run_dir, guest->key);
 }
 
@@ -266,7 +281,7 @@ int command_fence(int argc, char **argv)
 		if (lease.state == LEASE_NONE && muter.pending == 0 && recorder.pending == 0)
 			return 0;
 		has_deputy = deputy_serve(run_dir, &lease);
-		if (has_deputy && guests == RUNNING && now_ns(CLOCK_MONOTONIC) > lease.base && recorder.pending == 0)
+		if (has_deputy && guests == RUNNING && recorder.pending == 0)
 			for_each_with(run_dir, "frozen", end_brief_freeze);
 	}
 	/* The host shuts down without its daemon. A reset must not cut that short, and without one nothing may run on. */

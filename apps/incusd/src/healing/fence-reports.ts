@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
-import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstance, findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { FenceAction } from '@incus/drivers/instance/lease/fence-journal.js';
 import { partsOfKey } from '@incus/drivers/network/bridge/project-names.js';
@@ -26,11 +26,15 @@ export class FenceReports {
 
   publish(actions: readonly FenceAction[]): void {
     for (const action of actions) {
-      const { frozenAtMs, outcome, endedAtMs } = action;
-      const named = partsOfKey(action.key);
-      const instance = this.store.readNow((view) => findInstance(view, named.project, named.name));
+      const { frozen, outcome, endedAtMs } = action;
+      const then = partsOfKey(action.key);
+      // An instance that has failed over may have been renamed since, or its name used again.
+      const instance = this.store.readNow((view) =>
+        frozen === undefined ? findInstance(view, then.project, then.name) : findInstanceById(view, frozen.instanceId),
+      );
+      const named = instance ?? then;
       const message = describe(action, named.name, this.thisMember.name);
-      if (frozenAtMs !== undefined) this.events.lifecycle(eventOf(undefined, 'instance-fence-frozen', named, { at: timeOf(frozenAtMs) }));
+      if (frozen !== undefined) this.events.lifecycle(eventOf(undefined, 'instance-fence-frozen', named, { at: timeOf(frozen.atMs) }));
       this.events.lifecycle(eventOf(undefined, `instance-fence-${outcome}`, named, { at: timeOf(endedAtMs) }));
       this.log.warn({ instance: named.name, project: named.project }, message);
       this.warnings.report({
@@ -42,10 +46,10 @@ export class FenceReports {
   }
 }
 
-function describe({ frozenAtMs, outcome, endedAtMs }: FenceAction, name: string, member: string): string {
+function describe({ frozen, outcome, endedAtMs }: FenceAction, name: string, member: string): string {
   const cause = `because member ${quote(member)} could not reach its cluster`;
-  if (frozenAtMs === undefined) return `Instance ${quote(name)} was killed at ${timeOf(endedAtMs)}, ${cause}`;
-  const seconds = Math.max(1, Math.round((endedAtMs - frozenAtMs) / 1000));
+  if (frozen === undefined) return `Instance ${quote(name)} was killed at ${timeOf(endedAtMs)}, ${cause}`;
+  const seconds = Math.max(1, Math.round((endedAtMs - frozen.atMs) / 1000));
   const end = outcome === 'resumed' ? `It went on after ${seconds} s` : 'Its processes on that member were then killed';
-  return `Instance ${quote(name)} was frozen at ${timeOf(frozenAtMs)}, ${cause}. ${end}`;
+  return `Instance ${quote(name)} was frozen at ${timeOf(frozen.atMs)}, ${cause}. ${end}`;
 }

@@ -39,7 +39,7 @@ export interface InstanceHandle {
 export type StopTarget = 'stop' | 'poweroff' | 'reboot' | 'fenced';
 
 export interface FreezeOptions {
-  /** The fence thaws a container if the daemon is silent for a whole lease. Ask `isFrozen` before you rely on the freeze. */
+  /** The fence thaws a container if the daemon dies, or is silent for a whole lease. Ask `isFrozen` before you rely on the freeze. */
   readonly isBrief?: boolean;
 }
 

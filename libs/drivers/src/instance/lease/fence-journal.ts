@@ -6,7 +6,7 @@ import { contentOf } from './lease-file.js';
 export interface FenceAction {
   readonly key: string;
   /** Undefined if it was killed at once. */
-  readonly frozenAtMs: number | undefined;
+  readonly frozen: { readonly instanceId: number; readonly atMs: number } | undefined;
   readonly outcome: 'resumed' | 'killed';
   readonly endedAtMs: number;
 }
@@ -14,7 +14,7 @@ export interface FenceAction {
 const pathOf = (runDir: string): string => join(runDir, 'fence.journal');
 
 /** Whether the fence has killed a guest that no daemon has dealt with. */
-export const hasKilledGuests = (runDir: string): boolean => /^\d+ killed /m.test(contentOf(pathOf(runDir)) ?? '');
+export const hasKilledGuests = (runDir: string): boolean => /^\d+ \d+ killed /m.test(contentOf(pathOf(runDir)) ?? '');
 
 /** Hands out each action once, after the lease has returned. */
 export function takeFenceActions(runDir: string): FenceAction[] {
@@ -29,14 +29,14 @@ export function takeFenceActions(runDir: string): FenceAction[] {
 /** A frozen guest that is not resumed was killed, by the fence or by the daemon. A restarted fence repeats lines. */
 function parseFenceJournal(text: string): FenceAction[] {
   const actions: FenceAction[] = [];
-  const frozen = new Map<string, number>();
+  const frozen = new Map<string, FenceAction['frozen']>();
   const end = (key: string, outcome: FenceAction['outcome'], endedAtMs: number): void => {
-    actions.push({ key, frozenAtMs: frozen.get(key), outcome, endedAtMs });
+    actions.push({ key, frozen: frozen.get(key), outcome, endedAtMs });
     frozen.delete(key);
   };
-  for (const [, time, action, key = ''] of text.matchAll(/^(\d+) (\w+) (.*)$/gm)) {
+  for (const [, time, id, action, key = ''] of text.matchAll(/^(\d+) (\d+) (\w+) (.*)$/gm)) {
     const atMs = Number(time);
-    if (action === 'frozen' && !frozen.has(key)) frozen.set(key, atMs);
+    if (action === 'frozen' && !frozen.has(key)) frozen.set(key, { instanceId: Number(id), atMs });
     if (action === 'killed' || (action === 'resumed' && frozen.has(key))) end(key, action, atMs);
     if (action === 'over') for (const left of frozen.keys()) end(left, 'killed', atMs);
   }

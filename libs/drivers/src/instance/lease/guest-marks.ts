@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { signalProcess } from '../../host/kernel/detached.js';
+import { inspectProcess, signalProcess } from '../../host/kernel/detached.js';
 import { existsSync, readdirSync, rmSync, writeFileSync } from '../../host/lanes/blocking.js';
 import type { FreezeOptions } from '../driver.js';
 import { readRunRecord } from '../run-record.js';
@@ -54,7 +54,7 @@ export class GuestMarks {
 
   /** Call before the daemon freezes a container, so that the fence does not thaw it. */
   keepFrozen({ isBrief = false }: FreezeOptions): void {
-    writeFileSync(this.pathOf('frozen'), isBrief ? 'brief' : '');
+    writeFileSync(this.pathOf('frozen'), isBrief ? `${process.pid} ${inspectProcess(process.pid)?.startTicks}` : '');
   }
 
   allowThaw(): void {

@@ -281,8 +281,12 @@ export class LxcDriver
   async unfreeze(spec: ContainerSpec): Promise<void> {
     const container = await this.running.require(spec);
     const marks = new GuestMarks(this.paths.runDir, spec.key);
+    const { cgroups } = this.host();
+    if (!marks.isHeldByFence) await setFrozen(cgroups, container, false);
+    // After the thaw: if the daemon dies before it, the fence finds a brief freeze by its mark.
     marks.allowThaw();
-    if (!marks.isHeldByFence) await setFrozen(this.host().cgroups, container, false);
+    // The lease may have returned while the mark was still there.
+    if ((await isFrozen(cgroups, container)) && !marks.isHeldByFence) await setFrozen(cgroups, container, false);
   }
 
   async isFrozen(ref: InstanceRef): Promise<boolean> {
