@@ -244,8 +244,14 @@ tests:
   - name: a finding alerts once, whichever member serves it, and a short one or an upgrade does not
     interval: 1m
     input_series:
-      - { series: 'incus_health_findings{job="j",instance="a",check="mesh",severity="critical",location="b",entity="/1.0/networks/n"}', values: "1x3 stale" }
-      - { series: 'incus_health_findings{job="j",instance="b",check="mesh",severity="critical",location="b",entity="/1.0/networks/n"}', values: "_x5 1x4 stale" }
+      - {
+          series: 'incus_health_findings{job="j",instance="a",check="mesh",severity="critical",location="b",entity="/1.0/networks/n"}',
+          values: "1x3 stale",
+        }
+      - {
+          series: 'incus_health_findings{job="j",instance="b",check="mesh",severity="critical",location="b",entity="/1.0/networks/n"}',
+          values: "_x5 1x4 stale",
+        }
       - { series: 'incus_health_findings{job="j",instance="a",check="member",severity="warning",location="c"}', values: "1x1 stale" }
       - { series: 'incus_health_findings{job="j",instance="a",check="version",severity="warning"}', values: "1x15" }
     alert_rule_test:
