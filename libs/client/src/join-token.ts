@@ -11,7 +11,7 @@ export function decodeJoinToken(text: string): ClusterMemberJoinToken | string {
     token = JSON.parse(Buffer.from(bareToken(text), 'base64').toString()) as Partial<ClusterMemberJoinToken>;
   } catch {
     // The parser's message would quote random bytes, or a part of the secret.
-    return 'It is incomplete, or not from "incus cluster add"';
+    return 'It is incomplete, or "incus cluster add" did not print it';
   }
   if (!token.server_name) return 'No server name in join token';
   if (!token.addresses || token.addresses.length === 0) return 'No cluster member addresses in join token';
