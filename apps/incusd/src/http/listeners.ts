@@ -174,9 +174,15 @@ function listen(server: SocketServer, where: Where): Promise<void> {
 /** Upgraded connections are no longer the HTTP server's: closing must end them as well. */
 function track(server: Server, handlers: Handlers): Listener {
   const sockets = new Set<Socket>();
-  server.on(server instanceof Object && 'setSecureContext' in server ? 'secureConnection' : 'connection', (socket: Socket) => {
+  const remember = (socket: Socket): void => {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
+  };
+  const isTls = 'setSecureContext' in server;
+  // A connection whose handshake ends after the close would hold the server open for as long as it is used.
+  if (isTls) server.on('connection', remember);
+  server.on(isTls ? 'secureConnection' : 'connection', (socket: Socket) => {
+    remember(socket);
     handlers.connection?.(socket);
   });
   server.on('upgrade', handlers.upgrade);
