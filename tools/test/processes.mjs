@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { DIRECTORIES } from '../../jest.config.mjs';
 import { isAmong } from './files.mjs';
-import { waitingProcesses } from './hangs.mjs';
+import { isOverdue, waitingProcesses } from './hangs.mjs';
 import { lastProgressMs, readProgress } from './jest/progress.mjs';
 import { Leftovers } from './leftovers.mjs';
 import { OWN_NETWORK, root } from './place.mjs';
@@ -81,7 +81,7 @@ const problemOf = ({ exitCode, signalCode }) => (exitCode === 0 ? undefined : (s
  */
 export async function runCommand(command, env, limitMs) {
   const started = Date.now();
-  const isStuck = () => Date.now() - started > limitMs;
+  const isStuck = () => isOverdue(started, limitMs);
   const { problem, hasHung, tail, leftRunning } = await run(command, { env, stdout: 'pipe', isStuck });
   if (hasHung) return { ...failure(String(problem)), hasNoVerdict: true };
   const failed = problem === undefined ? [] : [problem];
@@ -114,7 +114,8 @@ export async function runJest({ files, env, ownNetwork, limitMs }) {
   const { problem, hasHung, leftRunning } = await run([...(ownNetwork ? OWN_NETWORK : []), ...jest, '--runTestsByPath', ...files], {
     env,
     stdout: 'ignore',
-    isStuck: () => Date.now() > (existsSync(output) ? statSync(output).mtimeMs + EXIT_MS : (lastProgressMs(output) ?? started) + limitMs),
+    isStuck: () =>
+      existsSync(output) ? Date.now() - statSync(output).mtimeMs > EXIT_MS : isOverdue(lastProgressMs(output) ?? started, limitMs),
   });
   const progress = readProgress(output);
   const hasLingered = hasHung && existsSync(output);

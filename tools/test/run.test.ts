@@ -82,7 +82,9 @@ test('a file that blocks is killed, named with the program that it waits for, an
   );
   write(
     'tools/test/hangs.mjs',
-    readFileSync(join(root, 'tools/test/hangs.mjs'), 'utf8').replace('GRACE_SECONDS = 600', 'GRACE_SECONDS = 25'),
+    readFileSync(join(root, 'tools/test/hangs.mjs'), 'utf8')
+      .replace('GRACE_SECONDS = 600', 'GRACE_SECONDS = 25')
+      .replace('FACTOR = 4', 'FACTOR = 1'),
   );
   expect(run().stdout).toMatch(/^Flaky.*\n {2}libs\/a\/blocking.test.ts: .*hung: .*; sleep 3600 \[.*\n1 passed, 0 failed\n$/m);
 });
