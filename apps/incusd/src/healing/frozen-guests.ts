@@ -48,7 +48,7 @@ export class FrozenGuests {
     return this.loop.stop();
   }
 
-  /** Call before an expired lease is renewed or ended, when a current read has found no fence. */
+  /** Call after a current read. Nothing further can be taken only if that read has found no fence. */
   async killTaken(): Promise<void> {
     for (const marks of GuestMarks.all(this.runDir)) {
       const id = marks.freezableId;

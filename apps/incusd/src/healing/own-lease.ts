@@ -38,8 +38,10 @@ export class OwnLease {
 
   async lift(fence: FenceRecord): Promise<void> {
     this.deputy.dismiss();
+    // First, because work that waits for a frozen guest may hold up the lift.
+    await this.frozen.killTaken();
     await this.recovery.lift(fence);
-    // Also with a lease that seems held: the host may have been suspended.
+    // For what was taken until then. Also with a lease that seems held: the host may have been suspended.
     await this.frozen.killTaken();
     const { current } = this;
     if (current !== undefined) this.lease.extend(current.untilNs, this.runtime.leaseEpoch);

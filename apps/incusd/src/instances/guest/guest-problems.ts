@@ -144,7 +144,8 @@ export class GuestProblems {
       this.events.lifecycle(eventOf(undefined, 'instance-resumed', instance));
       this.writeLog(instance, 'The VM runs again');
     }
-    if (problem !== undefined) this.report(instance, problem);
+    const isOnlyFrozen = problem?.kind === 'unresponsive' && this.runtime.frozenByFence.has(id);
+    if (problem !== undefined && !isOnlyFrozen) this.report(instance, problem);
   }
 
   /** Must be called while holding the instance's lock. @returns Whether the VM keeps running. */

@@ -6,6 +6,7 @@ import { isHeld, wasEnding } from '../nbd/change-handover.js';
 import { endSnapshot } from '../nbd/snapshot-server.js';
 import { RunningVm } from '../process/running-vm.js';
 import { cancelTransfer } from '../migration/saved-state.js';
+import { GuestMarks } from '../../lease/guest-marks.js';
 
 import type { QemuRuntime } from './qemu-runtime.js';
 
@@ -15,6 +16,8 @@ export async function recoverVm(runtime: QemuRuntime, ref: InstanceRef): Promise
   if (vm === undefined) return undefined;
   if (!(vm instanceof RunningVm)) return { pid: vm.pid, isUnresponsive: true };
   vm.id = ref.id;
+  // Its monitor answers only when the lease is back, and the lease may be waiting for the end of this VM.
+  if (new GuestMarks(runtime.paths.runDir, ref.key).isHeldByFence) return { pid: vm.process.pid, isUnresponsive: true };
   const { folder } = filesOf(runtime.paths, ref.key);
   await endSnapshot(vm.monitor, folder);
   const status = await statusOf(vm);
