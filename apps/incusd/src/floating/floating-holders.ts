@@ -65,7 +65,7 @@ export class FloatingHolders {
     for (const id of this.calls.keys()) if (!rows.some(({ nodeId }) => nodeId === id)) this.calls.delete(id);
   }
 
-  /** Call in every round. To a member that hears nobody, the silence of a holder says nothing. */
+  /** Call in every round. A member that is cut off cannot tell whether a holder has failed. */
   noteContact(): void {
     if (this.store.log.status().leader !== undefined || this.peers.others().some((node) => this.peers.isHeard(node))) return;
     this.cutOffAtMs = monotonicMs();
@@ -78,7 +78,7 @@ export class FloatingHolders {
     return [...this.rows.values()].some(needsQuorum) && takingQuorumAlong(this.store).includes(member);
   }
 
-  /** Whether the holder's host ends its hold when it hears a different one on the LAN. Its promise then holds nobody back. */
+  /** Whether the holder's host ends its hold when it hears a different one on the LAN. A takeover then ignores its promise. */
   givesWay({ link, promisedMs }: FloatingHolder): boolean {
     return link !== '' && [ABSENCE_MS, UNLIMITED].includes(promisedMs) && this.peers.gate.has('watchedAddresses');
   }

@@ -144,7 +144,8 @@ export class FloatingReconciler {
   }
 
   private settle(address: string, wish: Wish | undefined): void {
-    const [task, lost] = [this.taskFor(address, wish), this.wishes.lostLinks.get(address)];
+    const task = this.taskFor(address, wish);
+    const lost = this.wishes.lostLinks.get(address);
     if (task !== undefined || lost === undefined || this.holders.rows.has(address)) return this.tasks.run(address, task);
     this.tasks.note(address, `Interface "${lost}" has no carrier, or no address in the subnet of ${address}`);
   }

@@ -26,7 +26,7 @@ const GUEST_MS = 10_000;
 const RETRY_MS = 15_000;
 const NAMED_MAX = 10;
 
-/** Gives running NICs the MTU of their mesh network. A bridge drops what is too large for a port, and tells nobody. */
+/** Gives running NICs the MTU of their mesh network. A bridge silently drops frames that exceed the MTU of a port. */
 @Injectable()
 export class NicMtusReconciler {
   private readonly passes = new Loop(

@@ -38,7 +38,8 @@ export const portAt = (view: View, network: number, address: string): MeshPortRe
 /** Changes whenever a member needs new rules or entries to serve a listen address. */
 export function routingOf(view: View, address: string): string {
   const isIt = ({ listenAddress }: { readonly listenAddress: string }): boolean => listenAddress === address;
-  const [forward, balancer] = [listNetworkForwards(view).find(isIt), listLoadBalancers(view).find(isIt)];
+  const forward = listNetworkForwards(view).find(isIt);
+  const balancer = listLoadBalancers(view).find(isIt);
   const listener = forward ?? balancer;
   if (listener === undefined) return '';
   const places = (targetsByListener(view, listener.networkId).get(address) ?? []).map((target) => {

@@ -75,7 +75,7 @@ export const PORTS_FOLLOW_NICS: CommitCheck = {
     for (const { hwaddr } of [...freed]) for (const { id } of instancesWithAddresses(tx, undefined, [hwaddr])) allocator.followInstance(id);
     for (const [network, renumbered] of allocator.renumbered) {
       renumberBackends(tx, network, renumbered);
-      // Whoever passes a static address on to a different instance expects its forwards to go there.
+      // When a static address moves to a different instance, its forwards should move with it.
       if (networks.has(network)) renumberForwards(tx, network, renumbered);
     }
   },

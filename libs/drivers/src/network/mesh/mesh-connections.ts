@@ -5,7 +5,8 @@ import type { NetworkSpec } from '../driver.js';
 import { planForward, translationsOf } from '../firewall/forward-rules.js';
 import { balancedForwards, listenAddressesOf } from './mesh-listeners.js';
 
-const [TCP, UDP] = [6, 17];
+const TCP = 6;
+const UDP = 17;
 
 /** As `native/conntrack.c` reads them. */
 function routeLines({ forwards = [], mesh }: NetworkSpec): string[] {
