@@ -44,6 +44,16 @@ timedTest('many changes of one row are refused in the time of one, each for the 
   expect(await one.read((view) => view.get("SELECT value FROM config WHERE key = 'user.n'"))).toEqual({ value: '.' });
 });
 
+timedTest('the store closes at once, although changes wait for a majority', async () => {
+  await append(one, '.');
+  leaveAlone();
+  const changes = Promise.allSettled([append(one, 'a'), append(one, 'b')]);
+  const startMs = performance.now();
+  await one.close();
+  expect(performance.now() - startMs).toBeLessThan(PATIENCE.totalMs / 2);
+  expect(await changes).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
+});
+
 timedTest('only what may be in the log has an unknown outcome; those behind it are refused in the same time', async () => {
   // As on a leader that does not know yet that it is alone.
   let proposals = 0;

@@ -7,7 +7,7 @@ import type { Verdict } from './applier.js';
 import { Connection, isDamage, sqliteCode } from '../sqlite/connection.js';
 import { commitsAfter, judgedBefore } from './history.js';
 import { pause } from './pause.js';
-import { detailOf, isFull, PATIENCE, Proposals, whyUnavailable } from './proposals.js';
+import { detailOf, hasMajority, isFull, PATIENCE, Proposals, whyUnavailable } from './proposals.js';
 import { ReadBarrier } from './read-barrier.js';
 import { remembered } from './remembered.js';
 import { Replica } from './replica.js';
@@ -368,8 +368,10 @@ export class Store implements LogSink {
     if (this.isClosed) return;
     this.isClosed = true;
     this.follower.stop();
-    await Promise.allSettled(this.running);
+    // Without a majority, transactions would only wait for their deadline. The end of the log fails them at once.
+    if (this.running.size > 0 && hasMajority(this.engine.status())) await Promise.allSettled(this.running);
     await this.engine.close();
+    await Promise.allSettled(this.running);
     this.forgetFormer();
     await this.writerLock.run(true, () => this.replica.close());
   }
