@@ -1,12 +1,11 @@
 import { Injectable } from '@nestjs/common';
-import { messageOf } from '@incus/base/fault.js';
 import { findLeaseMs, hasLeases } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { beginRestart, endRestart, nodesInRestart } from '@incus/db/repositories/cluster/nodes-restarts.repository.js';
 import { listHolders, UNLIMITED } from '@incus/db/repositories/networks/floating-holders.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { nsOf, readLease } from '@incus/drivers/instance/lease/lease-file.js';
 import { Settings } from '../config/settings.js';
-import { until, within } from '../deadline.js';
+import { until } from '../deadline.js';
 import { patiently } from '../evacuation/patience.js';
 import { Log } from '../log.js';
 import { faultTolerance } from '../member/fault-tolerance.js';
@@ -15,10 +14,7 @@ import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
 import { takingQuorumAlong } from './leaving-quorum.js';
 import { ABSENCE_MS } from './terms.js';
-
-/** For each step that needs the other members, which may be stopping as well. */
-const CLUSTER_MS = 5_000;
-const LOOK_MS = 50;
+import { CLUSTER_MS, LOOK_MS, recordAnnouncement } from './announcement.js';
 
 export const needsQuorum = (view: View): boolean => hasLeases(view) || listHolders(view).length > 0;
 
@@ -43,9 +39,8 @@ export class AnnouncedRestart {
     const { id, isClustered } = this.thisMember;
     if (!isClustered || !this.peers.gate.has('announcedRestarts') || !this.store.readNow(needsQuorum)) return;
     if (faultTolerance(this.store.log.status()) < 0) return;
-    const recorded = patiently(() => this.store.transaction(async (tx) => beginRestart(tx, id))).then(() => '', messageOf);
-    const reason = (await within(CLUSTER_MS, recorded)) ?? 'it has no quorum';
-    if (reason !== '') return this.log.warn({ reason }, 'could not tell the cluster that this daemon stops');
+    const reason = await recordAnnouncement(this.store, (tx) => beginRestart(tx, id));
+    if (reason !== undefined) return this.log.warn({ reason }, 'could not tell the cluster that this daemon stops');
     await this.untilPrepared();
   }
 

@@ -19,11 +19,9 @@ import { StoreOf } from '../store.port.js';
 import { whileQuorumLasts } from '../stop-steps.js';
 import { holdersOf } from './copy-holders.js';
 import { needsQuorum } from './announced-restart.js';
+import { CLUSTER_MS, LOOK_MS, recordAnnouncement } from './announcement.js';
 
 const UPDATES_AT_ONCE = 4;
-/** For each step that needs the other members, which may be shutting down as well. */
-const CLUSTER_MS = 5_000;
-const LOOK_MS = 50;
 
 /** Keeps healing from taking the shutdown of this host for a crash. See docs/decisions/0061-orderly-shutdowns.md. */
 @Injectable()
@@ -47,10 +45,9 @@ export class OrderlyShutdown {
     const { id, isClustered } = this.thisMember;
     if (!isClustered || !this.peers.gate.has('losslessFailover')) return false;
     if (!this.store.readNow((view) => needsQuorum(view) || replicatedInstances(view, id).length > 0)) return false;
-    const recorded = patiently(() => this.store.transaction(async (tx) => beginShutdown(tx, id))).then(() => '', messageOf);
-    const reason = (await within(CLUSTER_MS, recorded)) ?? 'it has no quorum';
-    if (reason !== '') this.log.warn({ reason }, 'could not tell the cluster that this shutdown is no failure');
-    return reason === '';
+    const reason = await recordAnnouncement(this.store, (tx) => beginShutdown(tx, id));
+    if (reason !== undefined) this.log.warn({ reason }, 'could not tell the cluster that this shutdown is no failure');
+    return reason === undefined;
   }
 
   /** Call when the instances have stopped and nothing writes to their volumes. It never rejects. @returns What has failed. */
