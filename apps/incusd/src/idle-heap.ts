@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { setImmediate as turn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { Log } from './log.js';
-import { Loop } from './loop.js';
+import { aligned, Loop } from './loop.js';
 
 const PERIOD_MS = 10_000;
 /** The daemon is idle if its main thread worked for less than this share of a period. */
@@ -43,7 +43,7 @@ export class IdleHeap {
 
   start(): void {
     this.busyMs = this.heap.busyMs();
-    this.loop.every(PERIOD_MS);
+    this.loop.every(aligned(PERIOD_MS));
   }
 
   stop(): Promise<void> {

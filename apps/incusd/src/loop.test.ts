@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { Loop } from './loop.js';
+import { aligned, Loop } from './loop.js';
 
 const failures: unknown[] = [];
 let unfinished: (() => void)[] = [];
@@ -76,4 +76,17 @@ test('a stop waits for the run, and leaves no timer', async () => {
   await stopping;
   await pass(500);
   expect(runs).toBe(1);
+});
+
+test('aligned loops run at the same moments, whenever they began, and not before one period', async () => {
+  const moments: number[] = [];
+  const ends = [];
+  for (const delayMs of [30, 40]) {
+    await pass(delayMs);
+    ends.push(aligned(100)(() => moments.push(performance.now())));
+  }
+  await pass(250);
+  for (const end of ends) end();
+  await pass(250);
+  expect(moments).toEqual([200, 200, 300, 300]);
 });

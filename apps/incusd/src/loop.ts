@@ -3,6 +3,24 @@ import { clock } from './clock.js';
 /** Calls `tick` repeatedly, until the function that it returns is called. */
 export type Pace = (tick: () => void) => () => void;
 
+/** Ticks at the multiples of a period, so that an idle daemon wakes once for all such loops. The first pause lasts one to two periods. */
+export function aligned(periodMs: number): Pace {
+  return (tick) => {
+    const ring = (): void => {
+      timer = clock.after(untilNext(periodMs), ring);
+      tick();
+    };
+    let timer = clock.after(periodMs + ((periodMs - (performance.now() % periodMs)) % periodMs), ring);
+    return () => clearTimeout(timer);
+  };
+}
+
+/** Until the next round of a pace, in milliseconds: the next multiple of it, but not the one that is being served. */
+export function untilNext(paceMs: number): number {
+  const restMs = paceMs - (performance.now() % paceMs);
+  return restMs < paceMs / 10 ? restMs + paceMs : restMs;
+}
+
 /** Background work that runs periodically or on request, never twice at once. Requests during a run share the next run. */
 export class Loop {
   private endTicks: (() => void) | undefined;

@@ -1,6 +1,6 @@
 import type { ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
 import { clock } from '../clock.js';
-import type { Pace } from '../loop.js';
+import { type Pace, untilNext } from '../loop.js';
 
 /** Between the rounds of a server that has no other members, in milliseconds. */
 const REST_MS = 20_000;
@@ -86,9 +86,3 @@ const isWhole = (log: Log): boolean => {
   const { leader, members } = log.status();
   return leader !== undefined && members.every(({ reachable, isStalled }) => reachable && isStalled !== true);
 };
-
-/** Until the next round of a pace, in milliseconds: the next multiple of it, but not the one that is being served. */
-export function untilNext(paceMs: number): number {
-  const restMs = paceMs - (performance.now() % paceMs);
-  return restMs < paceMs / 10 ? restMs + paceMs : restMs;
-}

@@ -4,7 +4,7 @@ import { within } from '../deadline.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { Log } from '../log.js';
 import { type DiskReserve, DiskReserveOf } from '../member/disk-reserve.js';
-import { untilNext } from '../member/rounds.js';
+import { untilNext } from '../loop.js';
 import { InstanceSampler } from './instance-sampler.js';
 import { LastingFailure } from './lasting-failure.js';
 import { ServerSampler } from './server-sampler.js';

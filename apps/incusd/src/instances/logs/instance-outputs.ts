@@ -6,7 +6,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { hasApplicationRecords, type OutputRange } from '@incus/drivers/instance/capabilities/application-records.js';
 import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
+import { aligned, Loop } from '../../loop.js';
 import { driverRef } from '../core/driver-ref.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
@@ -26,7 +26,7 @@ export class InstanceOutputs {
   ) {}
 
   start(): void {
-    this.loop.every(ROTATION_MS);
+    this.loop.every(aligned(ROTATION_MS));
   }
 
   stop(): Promise<void> {

@@ -3,12 +3,12 @@ import { getNetworkType } from '@incus/drivers/network/registry.js';
 import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../config/settings.js';
 import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
+import { aligned, Loop } from '../../loop.js';
 import { WarningsService } from '../../warnings/warnings.service.js';
 import { NetworksHere } from '../state/networks-here.js';
 
 /** The carrier is polled: the daemon gets no event when a cable is unplugged. */
-const LOOK_MS = 15_000;
+const LOOK_MS = 10_000;
 
 /** Warns while an interface of the host that a network uses has no carrier. */
 @Injectable()
@@ -29,7 +29,7 @@ export class UplinkWatch {
 
   start(): void {
     if (this.settings.fake) return;
-    this.checks.every(LOOK_MS);
+    this.checks.every(aligned(LOOK_MS));
     void this.checks.now();
   }
 

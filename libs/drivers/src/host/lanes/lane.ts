@@ -169,6 +169,8 @@ export class Lane implements LaneName {
       for (const task of this.unproven) this.waiting.add(task);
       this.unproven.clear();
       this.advance();
+      // The probes of an idle daemon would wake it a second time.
+      if (this.isIdle) this.stopTicking();
     });
     return this.probing;
   }
@@ -256,12 +258,17 @@ export class Lane implements LaneName {
     this.ticks ??= setInterval(() => this.tick(), TICK_MS).unref();
   }
 
+  private stopTicking(): void {
+    clearInterval(this.ticks);
+    this.ticks = undefined;
+  }
+
+  private get isIdle(): boolean {
+    return this.running.size + this.listeners.size === 0;
+  }
+
   private tick(): void {
-    if (this.running.size + this.listeners.size === 0) {
-      clearInterval(this.ticks);
-      this.ticks = undefined;
-      return;
-    }
+    if (this.isIdle) return this.stopTicking();
     const isSlow = [...this.running].some(({ ageMs }) => ageMs > 0);
     for (const task of this.running) task.ageMs += TICK_MS;
     // A sync, a copy or a program may rightly take long.
