@@ -66,7 +66,7 @@ export const PROJECT_TEXTS: KeyTexts = {
     'Host names of the servers that images may be downloaded from or pushed to, separated by commas. Redirects, token servers and CDNs count too. `*.example.com` stands for all hosts below that domain.',
     'all',
   ],
-  'restricted.networks.access': ['Networks that may be used, separated by commas.', 'all'],
+  'restricted.networks.access': ['Networks that may be used, separated by commas.', "all, except those of other projects' stacks"],
   'restricted.networks.mesh.listeners': [
     "Subnets in which forwards and load balancers of the project's mesh networks may listen, separated by commas. Without one it cannot create any.",
   ],

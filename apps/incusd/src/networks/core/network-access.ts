@@ -1,6 +1,6 @@
 import { faultFrom, notFound } from '@incus/base/fault.js';
 import { isFalseOrEmpty, quote } from '@incus/api/values/go-text.js';
-import { networkAllowed as isNetworkAllowed } from '@incus/api/projects/project-restrictions.js';
+import { isClosedStackNetwork, networkAllowed as isNetworkAllowed } from '@incus/api/projects/project-restrictions.js';
 import { getNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import {
   effectiveProjectOf,
@@ -36,7 +36,7 @@ export function loadNetwork(view: View, member: string, caller: Pick<Caller, 'pr
   const scope = scopeOf(view, caller.project, 'networks');
   try {
     const network = getNetwork(view, member, scope.owner, name);
-    if (networkAllowed(scope.requested, name, true)) return network;
+    if (networkAllowed(scope.requested, name, network)) return network;
   } catch (error) {
     throw faultFrom('Failed loading network', error);
   }
@@ -45,9 +45,9 @@ export function loadNetwork(view: View, member: string, caller: Pick<Caller, 'pr
 
 const names = (list: string | undefined): string[] => (list ?? '').split(',').map((name) => name.trim());
 
-/** Whether a project may see and use a network. */
-export const networkAllowed = (project: Pick<ProjectRecord, 'config'>, network: string, managed: boolean): boolean =>
-  isNetworkAllowed(project.config, network, managed);
+/** Whether a project may see and use a network. @param managed Undefined for an interface of the host. */
+export const networkAllowed = (project: ProjectRecord, name: string, managed: Pick<NetworkRecord, 'config'> | undefined): boolean =>
+  isNetworkAllowed(project.config, name, managed !== undefined) && !isClosedStackNetwork({ name, config: managed?.config ?? {} }, project);
 
 /** Whether a project may see a network integration. */
 export function integrationAllowed(project: Pick<ProjectRecord, 'config'>, integration: string): boolean {

@@ -27,7 +27,7 @@ export class NetworkAllocationsService {
       const { owner, requested } = scopeOf(view, caller.project, 'networks');
       const all = listNetworks(view, this.member(), caller.allProjects ? undefined : owner);
       // Callers who see the whole project of a network are shown it from any other project, too.
-      return all.filter(({ project, name }) => sees(caller, 'network', project, name) || networkAllowed(requested, name, true));
+      return all.filter((one) => sees(caller, 'network', one.project, one.name) || networkAllowed(requested, one.name, one));
     });
     const allocations: NetworkAllocations[] = [];
     for (const network of networks) allocations.push(...(await this.of(caller, network)));

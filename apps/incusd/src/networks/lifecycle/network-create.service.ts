@@ -59,7 +59,7 @@ export class NetworkCreateService {
     requireShortLists(configs);
     if (post.name === '') throw invalid('No name provided');
     if (post.name === 'none') throw invalid("Network name 'none' is not valid");
-    if (!networkAllowed(requested, post.name, true)) throw new Fault('forbidden', 'Network not allowed in project');
+    if (!networkAllowed(requested, post.name, post)) throw new Fault('forbidden', 'Network not allowed in project');
     const type = post.type || defaultNetworkType(owner === DEFAULT_PROJECT);
     const driver = networkDriver(this.drivers, type);
     driver.checkName(post.name);

@@ -29,13 +29,13 @@ function allowedTo(
   view: View,
   caller: Caller,
   { requested }: NetworkScope,
-): (project: string, name: string, isManaged: boolean) => boolean {
+): (project: string, name: string, managed: NetworkRecord | undefined) => boolean {
   const { projects } = authorizerOf(caller);
-  if (!caller.allProjects || projects === undefined) return (_project, name, isManaged) => networkAllowed(requested, name, isManaged);
+  if (!caller.allProjects || projects === undefined) return (_project, name, managed) => networkAllowed(requested, name, managed);
   const own = listProjects(view).filter(({ name }) => projects.has(name));
-  return (project, name, isManaged) =>
+  return (project, name, managed) =>
     (!projects.has(project) && sees(caller, 'network', project, name)) ||
-    own.some((one) => effectiveProjectOf(one, 'networks') === project && networkAllowed(one, name, isManaged));
+    own.some((one) => effectiveProjectOf(one, 'networks') === project && networkAllowed(one, name, managed));
 }
 
 /** Shows managed networks and, in the default project, the host's own interfaces. */
@@ -90,7 +90,7 @@ export class NetworkListingService {
   private find(view: View, caller: Caller, name: string): { readonly scope: NetworkScope; readonly network: NetworkRecord | undefined } {
     const scope = scopeOf(view, caller.project, 'networks');
     const network = findNetwork(view, this.thisMember.name, scope.owner, name);
-    if (!networkAllowed(scope.requested, name, network !== undefined)) throw notFound('Network not found');
+    if (!networkAllowed(scope.requested, name, network)) throw notFound('Network not found');
     return { scope, network };
   }
 
@@ -101,10 +101,10 @@ export class NetworkListingService {
     const all = listNetworks(view, this.thisMember.name, caller.allProjects ? undefined : scope.owner);
     return {
       networks: {
-        shown: all.filter(({ project, name }) => isSeen(project, name) && isAllowed(project, name, true)),
+        shown: all.filter((one) => isSeen(one.project, one.name) && isAllowed(one.project, one.name, one)),
         ofDefault: all.filter(({ project }) => project === DEFAULT_PROJECT),
       },
-      isInterfaceShown: scope.owner === DEFAULT_PROJECT ? (name) => isAllowed(DEFAULT_PROJECT, name, false) : undefined,
+      isInterfaceShown: scope.owner === DEFAULT_PROJECT ? (name) => isAllowed(DEFAULT_PROJECT, name, undefined) : undefined,
     };
   }
 

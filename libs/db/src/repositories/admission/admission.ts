@@ -13,7 +13,7 @@ import { instanceBackups, volumeBackups } from '../storage/exports.repository.js
 import type { StorageVolumeRecord, VolumeKey } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
 import type { Change, JudgedInstance } from './judged.js';
-import { requireNetworks } from './network-claims.js';
+import { refuseClosedNetworks, requireNetworks } from './network-claims.js';
 import { hasRules, requireMemberAllowed, requireProjectRules, requireSnapshotsAllowed, requireVolumeOptions } from './project-rules.js';
 import { isExclusive, requireVolumes } from './volume-claims.js';
 import { holdersOf, instancesNaming, volumeDisks } from './disk-volumes.js';
@@ -27,6 +27,7 @@ export function requireInstanceAllowed(view: View, { before, after }: Change<Jud
   if (before?.nodeId !== after.nodeId) refuseWitness(view, after.nodeId, 'instances');
   if (known === undefined) requireMemberAllowed(view, after.project, after.nodeId);
   requireReplicationAllowed(view, after.project, known?.expandedConfig, after.expandedConfig);
+  refuseClosedNetworks(view, after.project, known?.expandedDevices, after.expandedDevices);
   requireProjectRules(view, after.project, `instance ${known === undefined ? 'creation' : 'update'}`, {
     instances: [{ before: known, after }],
     exportBytes: known === undefined && before?.id !== undefined ? instanceBackups.bytesOf(view, 'id', before.id) : 0,
@@ -58,6 +59,8 @@ export function admitProfile(view: View, project: string, profile: Change<Counte
     const instances = users.filter(({ after }) => after.project === name);
     requireProjectRules(view, name, attempted, { instances, profile: name === project ? profile : undefined });
   }
+  refuseClosedNetworks(view, project, profile.before?.devices, profile.after.devices);
+  for (const { before, after } of users) refuseClosedNetworks(view, after.project, before?.expandedDevices, after.expandedDevices);
   requireVolumes(view, users);
   requireNetworks(view, project, profile.before?.devices, profile.after.devices);
 }

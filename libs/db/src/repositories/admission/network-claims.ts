@@ -1,8 +1,10 @@
-import { notFound } from '@incus/base/fault.js';
+import { invalid, notFound } from '@incus/base/fault.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import { isClosedStackNetwork, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import type { View } from '../../store/store.js';
-import { effectiveProject } from '../projects/projects.repository.js';
+import { effectiveProject, findProject } from '../projects/projects.repository.js';
 
 const NETWORK = `SELECT 1 FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.name = ? AND p.name IN (?, 'default')`;
 
@@ -15,5 +17,24 @@ export function requireNetworks(view: View, project: string, before: DevicesMap 
     if (type !== 'nic' || !network || before?.[name]?.['network'] === network) continue;
     if (view.get(NETWORK, network, effectiveProject(view, project, 'networks')) === undefined)
       throw notFound(`Failed to load network ${quote(network)} for project ${quote(project)}: Network not found`);
+  }
+}
+
+const MARK_OF_SHARED_NETWORK = `SELECT c.value FROM networks n JOIN projects p ON p.id = n.project_id JOIN networks_config c ON c.network_id = n.id
+  WHERE n.name = ? AND p.name = 'default' AND c.key = ?`;
+
+const networksOf = (devices: DevicesMap = {}): string[] =>
+  Object.values(devices).flatMap(({ type, network, parent }) => (type === 'nic' ? network || parent || [] : []));
+
+/** Judges only the networks that the object joins now. @throws Fault `invalid` */
+export function refuseClosedNetworks(view: View, projectName: string, before: DevicesMap | undefined, after: DevicesMap): void {
+  for (const name of networksOf(after).filter((one) => !networksOf(before).includes(one))) {
+    const project = findProject(view, projectName);
+    if (project === undefined || !isRestrictedProject(project.config)) return;
+    const mark = view.get<{ value: string }>(MARK_OF_SHARED_NETWORK, name, APPLY_KEYS.set)?.value ?? '';
+    if (isClosedStackNetwork({ name, config: { [APPLY_KEYS.set]: mark } }, project))
+      throw invalid(
+        `Network not allowed in project: ${quote(name)} belongs to a stack. An administrator can name it in restricted.networks.access`,
+      );
   }
 }
