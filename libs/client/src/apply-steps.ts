@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
-import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { type ApplyChange, type ApplyPlan, type ApplyStep, applyTitle } from '@incus/api/server/apply.js';
 import type { Operation } from '@incus/api/server/operation.js';
@@ -169,12 +169,18 @@ export class ApplySteps {
     });
   }
 
+  /** An instance that is meant to run gets the request although it is stopped: its restart policy is about to start it. */
   private async stop(url: string, seconds: number): Promise<void> {
-    if ((await this.isStopped(url)) && !(await this.waitsForRestart(url))) return;
-    await this.send('PUT', url, { body: { action: 'stop', timeout: seconds } }).catch(async (error: unknown) => {
-      if (!messageOf(error).includes('deadline exceeded') && !(await this.isStopped(url))) throw error;
-      if (!(await this.isStopped(url))) await this.send('PUT', url, { body: { action: 'stop', force: true } });
-    });
+    const instance = await ifFound(this.instanceOf(url));
+    if (instance === undefined || (instance.status === 'Stopped' && instance.config['volatile.last_state.power'] !== 'RUNNING')) return;
+    await this.send('PUT', url, { body: { action: 'stop', timeout: seconds } })
+      .catch((error: unknown) => {
+        if (!messageOf(error).includes('deadline exceeded')) throw error;
+        return this.send('PUT', url, { body: { action: 'stop', force: true } });
+      })
+      .catch(async (error: unknown) => {
+        if (!(await this.isStopped(url))) throw error;
+      });
   }
 
   /** A health check ends its start by itself, after its start period and its retries, unless the instance pauses or starts again. */
@@ -213,11 +219,6 @@ export class ApplySteps {
 
   private async isStopped(url: string): Promise<boolean> {
     return ((await ifFound(this.stateOf(url)))?.status ?? 'Stopped') === 'Stopped';
-  }
-
-  private async waitsForRestart(url: string): Promise<boolean> {
-    const instance = await ifFound(this.instanceOf(url));
-    return instance !== undefined && isBetweenRestarts(instance.config);
   }
 
   private async instanceOf(stateUrl: string): Promise<Instance> {

@@ -43,7 +43,7 @@ export class InstancePowerService {
       const wasRunning = this.runtime.isRunning(given.id);
       // Checked before the read, because the kill has deleted an ephemeral instance.
       if (isDoneByKill(action, interrupted, wasRunning)) return;
-      const instance = await this.queue.current(given);
+      const instance = await this.queue.settled(given);
       const isWaiting = this.policies.isWaiting(instance.id);
       switch (action) {
         case 'start':

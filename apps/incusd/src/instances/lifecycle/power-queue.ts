@@ -62,6 +62,15 @@ export class PowerQueue {
     return ownInstance(this.store, this.thisMember, id);
   }
 
+  /** As {@link current}. If the guest ends during the read, this waits until its restart policy has decided. */
+  async settled(given: Pick<InstanceRecord, 'id'>): Promise<InstanceRecord> {
+    const wasRunning = this.runtime.isRunning(given.id);
+    const instance = await this.current(given);
+    if (!wasRunning || this.runtime.isRunning(given.id)) return instance;
+    await this.machine.untilCleanedUp(given.id);
+    return this.current(given);
+  }
+
   /** A driver reports that a running instance hangs, or responds again. */
   onFailing(id: number, isFailing: boolean): void {
     this.runtime.setFailing(id, isFailing);
