@@ -32,6 +32,7 @@ import { updateScope } from './updates/update-scope.js';
 import type { HeldSet } from './run/set-locks.js';
 import { type Run, SetRuns } from './run/set-runs.js';
 import { batchesOf } from './run/batches.js';
+import { type StackVolume, volumesOfStack } from './core/moved-volumes.js';
 
 type Planned = Awaited<ReturnType<ApplyPlanner['plan']>>;
 
@@ -71,7 +72,8 @@ export class Applier {
   /** Call it with the lock of the set. */
   async apply(run: Run, held: HeldSet, post: ApplyRunPost, facts: RunFacts = {}): Promise<void> {
     await this.updates.clearAway(run, held);
-    await this.record(run, held, await this.carryOut(run, held, post, facts));
+    const staying = facts.keepsVolumes === true ? this.store.readNow((view) => volumesOfStack(view, run.caller.project, post.set)) : [];
+    await this.record(run, held, await this.carryOut(run, held, post, facts), staying);
   }
 
   /** As {@link apply}, for objects that no file has described: the set owns no more than before. */
@@ -151,10 +153,14 @@ export class Applier {
     return pulled;
   }
 
-  /** What the set no longer describes keeps its record as long as it has the mark. */
-  private record({ caller }: Run, held: HeldSet, objects: readonly ApplyObject[]): Promise<void> {
+  /**
+   * What the set no longer describes keeps its record as long as it has the mark.
+   * @param staying The volumes of a stack that goes down, which may have moved.
+   */
+  private record({ caller }: Run, held: HeldSet, objects: readonly ApplyObject[], staying: readonly StackVolume[] = []): Promise<void> {
     const marked = this.store.readNow((view) => objectsOfSets(view, markPrefix(caller.project, held.record.name)));
     const known = new Set([...marked, ...objects].map((one) => objectUrl(one)));
+    for (const { describedUrl } of staying) known.add(describedUrl);
     const kept = Object.entries(held.record.written).filter(([url]) => known.has(url));
     const own = this.editable(caller, objects).map((one) => [objectUrl(one), writtenBy(one)] as const);
     return this.saveWritten(held, Object.fromEntries([...kept, ...own]));

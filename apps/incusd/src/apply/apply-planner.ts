@@ -32,6 +32,7 @@ import { type Kinds, KindsOf } from './kinds/kinds.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
 import { requireSameLayout } from './core/stack-layout.js';
 import { PlannedTraffic } from './planned-traffic.js';
+import { refuseEmptyTwin, type StackVolume, volumesOfStack } from './core/moved-volumes.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -44,6 +45,10 @@ interface Owner {
   readonly prefix: string;
   /** Undefined: the set owns all keys of its objects. */
   readonly written: Readonly<Record<string, Written>> | undefined;
+  /** Of a stack, without those that the run prunes. */
+  readonly volumes: readonly StackVolume[];
+  /** The links of the objects in the files. */
+  readonly described: ReadonlySet<string>;
 }
 
 const deletesInstance = ({ kind, action }: ApplyChange): boolean => kind === 'instance' && action === 'delete';
@@ -96,7 +101,10 @@ export class ApplyPlanner {
       const leftOver = (post.prune ? this.leftOver(scene, prefix, objects) : []).filter((one) => !this.leaveToOthers(scene, one, prefix));
       for (const one of leftOver) scene.pruned.set(markOf(prefix, one), one);
       const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
-      const others = objects.map((one): Task => [one, () => this.change(scene, one, { prefix, written }, circles.get(one))]);
+      const volumes = isStack(post.set) ? scene.read((view) => volumesOfStack(view, caller.project, post.set)) : [];
+      const described = new Set(objects.map((one) => objectUrl(one)));
+      const owner = { prefix, written, described, volumes: volumes.filter(({ mark }) => !scene.pruned.has(mark)) };
+      const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
       const { changes, errors } = await carryOut(tasks, caller.signal);
@@ -115,7 +123,7 @@ export class ApplyPlanner {
   private async change(
     scene: Scene,
     wanted: ApplyObject,
-    { prefix, written }: Owner,
+    { prefix, written, volumes, described }: Owner,
     circle: string | undefined,
   ): Promise<ApplyChange | undefined> {
     if (circle !== undefined) throw invalid(circle);
@@ -126,11 +134,15 @@ export class ApplyPlanner {
     const found = kind.find(scene, wanted);
     if (found === undefined) {
       scene.demand(wanted, 'POST', collectionUrl(wanted));
+      const others = volumes.filter((one) => !described.has(objectUrl(one)));
+      if (wanted.kind === 'volume') refuseEmptyTwin(wanted, others);
       const config = { ...settingsOf(wanted.config), [APPLY_KEYS.set]: mark };
       return allowed(scene, 'create', wanted, await kind.create(scene, { ...wanted, config }));
     }
     const isOwn = found.config[APPLY_KEYS.set] === mark;
-    if (wanted.exclusive && !isOwn)
+    const hasMoved = volumes.some((one) => objectUrl(one) === url && one.describedUrl !== url);
+    if (hasMoved && scene.may('PUT', wanted)) scene.marking.push(markStep(found.url ?? url, [mark]));
+    if (wanted.exclusive && !isOwn && !hasMoved)
       throw invalid('It exists already, and this set did not create it. Rename one of them, or use a different project');
     claim(scene, wanted, found, mark);
     const own = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));

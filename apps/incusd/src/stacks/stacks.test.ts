@@ -4,12 +4,14 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
+import type { Project } from '@incus/api/projects/project.js';
 import type { ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
 import type { Stack } from '@incus/api/server/stack.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { type Answer, DaemonSlice, type TlsClient } from '../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { PowerQueue } from '../instances/lifecycle/power-queue.js';
 
 const STACK = '/1.0/x-stacks/shop';
 const DATA = '/1.0/storage-pools/pool/volumes/custom/data';
@@ -20,6 +22,7 @@ let slice: DaemonSlice;
 beforeAll(async () => {
   slice = await DaemonSlice.start();
   await slice.addPool();
+  await slice.ok('POST', '/1.0/storage-pools', { name: 'big', driver: 'dir' });
 });
 afterEach(async () => {
   jest.restoreAllMocks();
@@ -27,7 +30,7 @@ afterEach(async () => {
   const remove = async (url: string): Promise<void> => expect(await slice.outcome(await slice.ask('DELETE', url))).toBe('');
   for (const url of await urls('instances')) await remove(`${url}?x-force=true`);
   for (const url of await urls('x-stacks')) await remove(`${url}?volumes=true`);
-  for (const url of await urls('storage-pools/pool/volumes/custom')) await slice.ok('DELETE', url);
+  for (const pool of ['pool', 'big']) for (const url of await urls(`storage-pools/${pool}/volumes/custom`)) await slice.ok('DELETE', url);
   slice.events.length = 0;
 });
 afterAll(() => slice.dispose());
@@ -186,6 +189,59 @@ describe('a stack', () => {
     for (const url of [DATA, '/1.0/instances/db', '/1.0/instances/web']) expect(await snapshotsOf(url)).toEqual([]);
   });
 
+  describe('whose volume has moved', () => {
+    const naming = (pool: string, name: string) => ({
+      ...shop('100'),
+      objects: [
+        { kind: 'volume', name, pool, exclusive: true },
+        service('db', { config: version('100'), devices: { data: { type: 'disk', pool, source: name, path: '/data' } } }),
+      ],
+    });
+    const done = async (...request: Parameters<DaemonSlice['ask']>): Promise<void> =>
+      expect(await slice.outcome(await slice.ask(...request))).toBe('');
+    const steps = {
+      stop: () => done('POST', STACK, { action: 'stop' }),
+      down: () => done('DELETE', STACK),
+      move: () => done('POST', DATA, { name: 'data', pool: 'big' }),
+      rename: () => slice.ok('POST', DATA, { name: 'rows' }),
+    };
+
+    test.each([
+      [['stop', 'move'], 'big', 'data'],
+      [['stop', 'move', 'down'], 'big', 'data'],
+      [['down', 'move'], 'big', 'data'],
+      [['stop', 'rename'], 'pool', 'rows'],
+    ] as const)('by %j gets no empty one, and has it again when the file names it', async (names, pool, name) => {
+      for (const step of names) await steps[step]();
+      expect(await apply(shop('100'))).toContain(`its data is in volume ${pool}/${name}`);
+      expect(await apply(naming(pool, name))).toBe('');
+      expect((await show()).volumes).toEqual([`${pool}/${name}`]);
+      expect(readFileSync(join(slice.dir, `storage-pools/${pool}/custom/default_${name}/table`), 'utf8')).toBe('orders');
+    });
+
+    test('only in the file gets no empty one', async () => {
+      expect(await apply(naming('big', 'data'))).toContain('its data is in volume pool/data');
+    });
+
+    test('as a copy begins anew after its own was deleted', async () => {
+      await done('POST', '/1.0/storage-pools/big/volumes/custom', { name: 'data', source: { type: 'copy', pool: 'pool', name: 'data' } });
+      await done('DELETE', `${STACK}?volumes=true`);
+      expect(await apply(shop('100'))).toBe('');
+    });
+  });
+
+  test('stops a service whose end is not recorded yet, so that its restart policy leaves it stopped', async () => {
+    await slice.ask('PATCH', '/1.0/instances/web', { config: { 'boot.autorestart': 'true', 'boot.autorestart.policy': 'always' } });
+    const queue = slice.get(PowerQueue);
+    jest.spyOn(queue, 'current').mockImplementationOnce(async (given) => {
+      const found = await queue.current(given);
+      driver().end('web');
+      return found;
+    });
+    expect(await act('stop')).toBe('');
+    expect(await instance('web')).toMatchObject({ status: 'Stopped', config: { 'volatile.last_state.power': 'STOPPED' } });
+  });
+
   test('is one version after two runs at once', async () => {
     const begun = await Promise.all([begin(shop('200')), begin(shop('300'))]);
     expect(await Promise.all(begun.map((one) => slice.outcome(one)))).toEqual(['', '']);
@@ -263,6 +319,20 @@ describe('a tenant', () => {
       await ask('POST', '/1.0/x-apply', shop('200')),
     ];
     expect(answers.filter(({ status }) => status !== 403 && status !== 404)).toEqual([]);
+  });
+
+  test('neither sees nor joins the network of such a stack, until its project names that network', async () => {
+    const network = { kind: 'network', name: 'shopnet', config: { 'ipv4.address': '10.9.0.1/24', 'ipv6.address': 'none' } };
+    expect(await apply({ set: 'compose.shop', objects: [network] })).toBe('');
+    const devices = { root: ROOT, eth0: { type: 'nic', network: 'shopnet' } };
+    const create = (): Promise<Answer> => ask('POST', '/1.0/instances?project=own', { name: 'spy', source: { type: 'none' }, devices });
+    expect((await ask('GET', '/1.0/networks?project=own')).metadata).toEqual([]);
+    for (const below of ['', '/leases']) expect((await ask('GET', `/1.0/networks/shopnet${below}?project=own`)).status).toBe(404);
+    expect((await ask('POST', '/1.0/profiles?project=own', { name: 'spy', devices })).error).toContain('belongs to a stack');
+    expect((await create()).error).toContain('belongs to a stack');
+    const { config } = await slice.ok<Project>('GET', '/1.0/projects/own');
+    await slice.ok('PUT', '/1.0/projects/own', { config: { ...config, 'restricted.networks.access': 'shopnet' } });
+    expect(await slice.outcome(await create())).toBe('');
   });
 
   test('that loses its access during a run makes no further change', async () => {

@@ -16,6 +16,7 @@ import { pathsOffDisks } from '../../instances/oci/image-volumes.js';
 import { StoreOf } from '../../store.port.js';
 import { objectUrl } from '../core/object-names.js';
 import { mayRequest } from '../core/request-rights.js';
+import { volumesOfStack } from '../core/moved-volumes.js';
 
 const DEVICE = 'image-volume-';
 
@@ -76,10 +77,13 @@ export class ImageVolumes {
     const pool = devicesOfType(given, 'disk').find(([, { path }]) => path === '/')?.[1]['pool'];
     // Without a root disk, the instance itself gets the error.
     const missing = pool === undefined ? [] : pathsOffDisks(declared, { ...stored?.devices, ...given });
-    const added = missing.map((path): [string, ConfigMap] => [
-      DEVICE + nameOfPath(path),
-      { type: 'disk', path, pool: pool ?? '', source: prefixOf(set, wanted) + nameOfPath(path), 'initial.copy': 'true' },
-    ]);
+    const volumes = missing.length === 0 ? [] : this.store.readNow((view) => volumesOfStack(view, wanted.project, set));
+    const added = missing.map((path): [string, ConfigMap] => {
+      const source = prefixOf(set, wanted) + nameOfPath(path);
+      // No file can say that this volume has moved.
+      const home = volumes.find(({ name }) => name === source)?.pool ?? pool ?? '';
+      return [DEVICE + nameOfPath(path), { type: 'disk', path, pool: home, source, 'initial.copy': 'true' }];
+    });
     return { ...kept, ...Object.fromEntries(added) };
   }
 
