@@ -26,16 +26,20 @@ export interface CallOptions {
 }
 
 const TIMEOUT_MS = 30_000;
+/** Half of the daemon's limit. */
+const IDLE_MS = 30_000;
 const NOBODY_THERE = new Set(['ECONNREFUSED', 'ENOENT']);
 
 /** Talks to one daemon on its socket. */
 export class Api {
   private readonly agent = new Agent({ keepAlive: true, maxSockets: 256 });
+  private lastCallMs = 0;
 
   constructor(readonly socket: string) {}
 
   /** @throws NoAnswer */
   call(method: string, path: string, { body, headers = {}, timeoutMs = TIMEOUT_MS }: CallOptions = {}): Promise<Answer> {
+    this.dropIdleConnections();
     return new Promise((resolve, reject) => {
       const text = body === undefined ? undefined : JSON.stringify(body);
       const sent = request({
@@ -78,6 +82,12 @@ export class Api {
 
   close(): void {
     this.agent.destroy();
+  }
+
+  /** A test that waits in `spawnSync` does not notice that the daemon has closed them. */
+  private dropIdleConnections(): void {
+    if (performance.now() - this.lastCallMs > IDLE_MS) for (const socket of Object.values(this.agent.freeSockets).flat()) socket?.destroy();
+    this.lastCallMs = performance.now();
   }
 }
 
