@@ -48,7 +48,7 @@ form_cluster() {
   eventually join two 8444
   eventually join witness 8445 ', member_config: [{entity: member, key: role, value: witness}]'
   eventually favor_raft
-  on one config set cluster.offline_threshold=40 cluster.images_minimal_replica=1
+  on one config set cluster.offline_threshold=40 cluster.cold_start_wait=0 cluster.images_minimal_replica=1
   for member in one two; do on one storage create tank zfs size=512MiB "zfs.pool_name=$member" --target "$member"; done
   on one storage create tank zfs
 }
@@ -70,10 +70,11 @@ replicate() {
 
 lose_all_links() {
   local init events
+  eventually is_protected
   init=$(pid_in one/run/c1/init)
   events=/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$init/cgroup")/cgroup.events
   nft 'add table ip cut; add chain ip cut in { type filter hook input priority 0; }
-    add rule ip cut in tcp dport 8443-8445 drop; add rule ip cut in tcp sport 8443-8445 drop'
+    add rule ip cut in tcp dport { 8443-8445, 18443-18445 } drop; add rule ip cut in tcp sport { 8443-8445, 18443-18445 } drop'
   eventually grep -x 'frozen 1' "$events"
   nft delete table ip cut
   eventually grep -x 'frozen 0' "$events"
@@ -98,7 +99,6 @@ lose_power() {
 }
 
 come_back() {
-  local snapshot
   start_daemon one
   eventually favor_raft
   eventually has_current_copy
@@ -107,18 +107,23 @@ come_back() {
   eventually runs_on one
   holds one 'full incremental later'
   passed 'the returned server gets a replica, and the container moves back'
+}
 
+rescue() {
+  local snapshot
   says /1.0/instances/c1/snapshots /first
   snapshot=$(on one query /1.0/instances/c1/snapshots | grep -o 'failover-[^"]*')
-  is "$(notes_in "one/containers/c1@snapshot-$snapshot" rootfs/root)" 'full incremental unsent'
-  is "$(notes_in "one/custom/default_data@snapshot-$snapshot" .)" 'full incremental unsent'
+  on one copy "c1/$snapshot" rescue --target one --quiet -c replication.members=one
+  on one storage volume copy "tank/data/$snapshot" tank/rescue-data --target one --destination-target one --quiet
+  on one config device set rescue data source=rescue-data
+  on one start rescue
+  is "$(on one exec rescue -n -- cat /root/notes /data/notes | xargs)" 'full incremental unsent full incremental unsent'
   passed 'the writes that the replica lacked are in a snapshot'
 }
 
-notes_in() { unshare --mount sh -ec 'mount -t zfs -o ro "$0" /srv; xargs <"/srv/$1/notes"' "$@"; }
-
 form_cluster
 replicate
-lose_all_links
 lose_power
 come_back
+lose_all_links
+rescue
