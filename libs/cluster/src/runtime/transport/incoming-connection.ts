@@ -95,6 +95,11 @@ export class IncomingConnection {
     call.on('status', () => this.end());
   }
 
+  /** TCP, TLS and the subscriptions each get the whole time. A busy member would otherwise begin again and again. */
+  private progressed(): void {
+    if (!this.isOver) this.deadline?.refresh();
+  }
+
   private answered(): void {
     this.unanswered--;
     if (this.unanswered > 0 || this.isOver) return;
@@ -116,12 +121,14 @@ export class IncomingConnection {
         reject(new Error('Not wanted any more'));
         return;
       }
+      this.progressed();
       const { context, fingerprint } = this.options;
       const tls = connect({ socket, secureContext: context, rejectUnauthorized: false, minVersion: TLS_VERSION, ALPNProtocols: ALPN });
       this.sockets.push(tls);
       tls.on('error', (error) => this.handshakeFailed('handshake', error, reject));
       tls.once('close', () => reject(new Error('Closed during the handshake')));
       tls.once('secureConnect', () => {
+        this.progressed();
         if (peerFingerprint(tls) === fingerprint) resolve(tls);
         else this.handshakeFailed('wrong-certificate', new Error('The certificate is not that of the member'), reject);
       });
