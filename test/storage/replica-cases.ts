@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { linkSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { requireDisk } from '@incus/drivers/disk/disk-file.js';
 import { withStillDisk } from '@incus/drivers/disk/still-disk.js';
+import { createSubvolume } from '@incus/drivers/storage/btrfs/subvolumes.js';
 import type { ReplicaOrder } from '@incus/drivers/storage/contract/replicas.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { replicaDiskName } from '@incus/drivers/storage/layout/replica-names.js';
@@ -53,6 +54,16 @@ async function stream(from: Bed, to: Bed, volume: VolumeSpec, label: string, bas
 }
 
 export const REPLICA_CASES: readonly Case[] = [
+  {
+    name: 'a volume is captured without a pause of its guest, unless it has nested subvolumes',
+    kinds: ['btrfs'],
+    run: async (bed) => {
+      const volume = await bed.custom('default_whole');
+      assert.equal(await bed.driver.replicas.capturesAtomically(bed.pool, volume), true);
+      await createSubvolume(bed.pathOf(volume, 'nested'));
+      assert.equal(await bed.driver.replicas.capturesAtomically(bed.pool, volume), false);
+    },
+  },
   {
     name: 'replica trees get changed files, are in no list, and become a volume with a snapshot, and trees again',
     run: withPeer(async (bed, peer) => {

@@ -107,7 +107,7 @@ export class GuestViews {
   /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */
   private async frozen({ plan: { instance }, updates }: DiskViewOrder, work: () => Promise<void>): Promise<void> {
     const [only] = updates.length === 1 ? updates : [];
-    const isAtomic = only?.isCloned === true && (await only.trees.driver.snapshots.areAtomic(only.trees.pool));
+    const isAtomic = only?.isCloned === true && (await only.trees.replicas.capturesAtomically(only.trees.pool, only.trees.live));
     if (isAtomic || !this.isRunning(instance) || this.runtime.isFrozen(instance.id)) return work();
     if (updates.some(({ lastPassMs }) => lastPassMs > PAUSE_MS_MAX)) throw new Fault('internal', TOO_LONG);
     const [driver, spec, volume] = [this.runtime.driver(instance.type), this.specs.known(instance), this.specs.volumeOf(instance)];

@@ -59,6 +59,10 @@ export class BtrfsTrees implements Trees {
     await copySubvolume(from, path);
   }
 
+  async isOneSubvolume(path: string): Promise<boolean> {
+    return (await isSubvolume(path)) && !(await hasNested(path));
+  }
+
   /** A clone of an unpacked image: nothing is nested in one. */
   async cloneImage(image: string, path: string): Promise<void> {
     await cloneSubvolume(image, path);

@@ -51,6 +51,8 @@ export interface Replicas {
   list(pool: PoolSpec): Promise<VolumeRef[]>;
   /** Whether a tree is created from its base at once, and shares its space. */
   clonesAtOnce(pool: PoolSpec): Promise<boolean>;
+  /** Whether {@link capture} gets a volume as a power cut would leave it, although a guest writes to it. */
+  capturesAtomically(pool: PoolSpec, volume: VolumeRef): Promise<boolean>;
   /** No restore has replaced the volume's content since this time. A restore may bring back files with their old ctime. */
   replacedAtMs(pool: PoolSpec, volume: VolumeRef): Promise<number>;
   /** Creates a writable tree, whole or not at all. */

@@ -20,6 +20,10 @@ export class FakeReplicas implements Replicas {
     return (await listVolumes(pool)).filter(({ diskName }) => isReplicaName(diskName));
   }
 
+  capturesAtomically(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
   clonesAtOnce(): Promise<boolean> {
     return Promise.resolve(false);
   }

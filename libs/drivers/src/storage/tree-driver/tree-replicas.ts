@@ -38,6 +38,11 @@ export class TreeReplicas implements Replicas {
     return (await this.parts.pools.trees(pool)).clonesAtOnce;
   }
 
+  async capturesAtomically(pool: PoolSpec, volume: VolumeRef): Promise<boolean> {
+    const trees = await this.parts.pools.trees(pool);
+    return trees.snapshotsAtomically === true || (await trees.isOneSubvolume?.(volumePath(pool, volume))) === true;
+  }
+
   replacedAtMs(pool: PoolSpec, volume: VolumeRef): Promise<number> {
     return this.parts.restores.replacedAtMs(pool, volume);
   }

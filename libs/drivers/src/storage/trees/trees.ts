@@ -55,6 +55,8 @@ export interface Trees {
   readonly snapshotsAtomically?: boolean;
   /** Whether a clone of this tree is complete after one step, so that it needs no temporary name. */
   clonesAtomically?(from: string): Promise<boolean>;
+  /** Whether its clone is a single snapshot of btrfs. Nested subvolumes are cloned one by one. */
+  isOneSubvolume?(path: string): Promise<boolean>;
   /** Creates a read-only copy in one step. False: this source needs several steps, and nothing was done. */
   freeze(source: CopySource, path: string): Promise<boolean>;
   /** Makes the tree read-only, if the back end can. */
