@@ -25,8 +25,8 @@ import { ALONE, Calls, type FromWorker, faultOf, Outbox, pack, plainFault, type 
 
 /** The other side answers within its own patience; this is for one that is busy or stuck. */
 const BARRIER_MS = 1000;
-/** One that has said that it is done, and still runs, is made to end. */
-const EXIT_MS = 5000;
+/** A worker that has closed its files is terminated after this. A connection attempt to a host that is off would keep it running. */
+const EXIT_MS = 250;
 
 export interface RaftLogOptions extends Omit<MemberSettings, 'tuning' | 'former'> {
   readonly former?: readonly LogFormerPeer[];

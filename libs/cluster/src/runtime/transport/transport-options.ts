@@ -38,7 +38,7 @@ export interface TransportLimits {
   readonly deadMs: number;
   /** Refused for so long because another process has its identity, a member gives up. Longer than `deadMs`: that one may be gone. */
   readonly twinMs: number;
-  /** From the first packet to the verified peer, on both sides. */
+  /** For each stage of a new connection: TCP, TLS and the subscriptions. */
   readonly handshakeMs: number;
   /** First pause before connecting again; doubled each time up to the maximum, less up to half of it at random. */
   readonly backoffMs: number;
