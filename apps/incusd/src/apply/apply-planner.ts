@@ -113,7 +113,7 @@ export class ApplyPlanner {
       if (errors.length > 0) return { ...plan, changes: changes.map((change) => ({ ...change, steps: [], undo: [] })) };
       // A stopped instance leaves its ports and devices to its successor.
       const stops = changes.filter(deletesInstance).flatMap(({ steps }) => steps.filter(({ type }) => type === 'stop'));
-      const prepare = [...scene.marking, ...(deleting === 'last' ? stops : [])];
+      const prepare = [...scene.marking, ...scene.releasing, ...(deleting === 'last' ? stops : [])];
       return prepare.length === 0 ? plan : { ...plan, prepare };
     } finally {
       await scene.close();

@@ -348,6 +348,22 @@ describe('a tenant', () => {
   });
 });
 
+test('a service gives up its port before the service that takes it starts, and gets it back if that one fails', async () => {
+  const devices = { port: { type: 'proxy', listen: 'tcp:127.0.0.9:28431', connect: 'tcp:127.0.0.1:80' } };
+  const post = (...objects: object[]) => ({ set: 'compose.shop', merge: true, objects });
+  expect(await apply(post(service('app', { devices })))).toBe('');
+  const broken = service('proxy', { devices, config: { 'security.protection.start': 'true' } });
+  expect(await apply(post(broken, service('app', {})))).toContain('The stack is back');
+  expect((await instance('app')).devices).toEqual(devices);
+  let atStart: unknown;
+  jest.spyOn(driver(), 'start').mockImplementationOnce(async (...args) => {
+    atStart = (await instance('app')).devices;
+    return driver().start(...args);
+  });
+  expect(await apply(post(service('proxy', { devices }), service('app', {})))).toBe('');
+  expect([atStart, (await instance('proxy')).devices]).toEqual([{}, devices]);
+});
+
 test('a client of 0.2.0 does not start the services of a newer stack a second time', async () => {
   const post = (name: string, config: object) => ({ set: 'compose.shop', objects: [service(name, { config: { ...config } })] });
   expect(await apply(post('shop-db', { 'user.compose.service': 'db' }))).toBe('');

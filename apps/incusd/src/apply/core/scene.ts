@@ -26,6 +26,8 @@ export class Scene {
   readonly notes: ApplyMessage[] = [];
   /** Steps that record which sets describe an object. They are no changes. */
   readonly marking: ApplyStep[] = [];
+  /** Steps that free published ports for other instances, before the changes. */
+  readonly releasing: ApplyStep[] = [];
   /** What `--prune` deletes, by the mark that each object has. */
   readonly pruned = new Map<string, ApplyName>();
   /** The links of the instances that the changes so far start again. */

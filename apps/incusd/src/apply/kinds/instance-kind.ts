@@ -99,6 +99,7 @@ export class InstanceKind implements Kind {
     const isOutdated = isRebuilt || follows || (wanted.restart && later.length > 0);
     const willRun = willItRun(wanted, stored, runs, isOutdated);
     await this.ports.require(scene, wanted, willRun);
+    this.ports.release(scene, wanted, stored, willRun);
     const staysUp = runs && willRun;
     // Only an instance that is to run is restarted: otherwise the run after an interruption would leave it stopped.
     const restarts = staysUp && (isRebuilt || (isOutdated && wanted.state !== ''));

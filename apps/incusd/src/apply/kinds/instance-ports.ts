@@ -13,8 +13,10 @@ import { PortConflicts } from '../../instances/ports/port-conflicts.js';
 import { publishedPorts, spanOf, wantsFreePort, withFreePorts } from '../../instances/ports/published-ports.js';
 import type { Scene } from '../core/scene.js';
 import { setOf } from '../core/set-marks.js';
+import { objectUrl } from '../core/object-names.js';
 import { InstanceStates } from './instance-states.js';
 import { NewInstances } from './new-instances.js';
+import { stopStep } from './instance-steps.js';
 
 const markOf = ({ config }: InstanceRecord): string => config[APPLY_KEYS.set] ?? '';
 
@@ -45,6 +47,17 @@ export class PlannedPorts {
     const instance = scene.read((view) => findInstance(view, object.project, object.name));
     const notes = instance === undefined ? [] : await this.conflictsOf(scene, object).require(instance, willRun);
     for (const note of notes) scene.note(object, note);
+  }
+
+  /** Frees the ports that earlier instances of the plan take from this one. Call after {@link require}. */
+  release(scene: Scene, object: ApplyName, stored: InstanceRecord, willRun: boolean): void {
+    const awaited = this.conflictsOf(scene, object).awaitedFrom(stored);
+    if (awaited.length === 0) return;
+    const devices = Object.fromEntries(Object.entries(stored.devices).filter(([name]) => !awaited.includes(name)));
+    if (!willRun) scene.releasing.push(stopStep(object, stored));
+    // The port of a profile is free by then, because profiles change before instances.
+    else if (awaited.some((name) => Object.hasOwn(stored.devices, name)))
+      scene.releasing.push({ type: 'edit', url: objectUrl(object), config: {}, fields: { devices } });
   }
 
   private conflictsOf(scene: Scene, object: ApplyName): PortConflicts<InstanceRecord> {

@@ -32,7 +32,7 @@ const startsNewVersion = ({ restarts, steps, differences }: ApplyChange): boolea
   restarts || (steps.some(({ type }) => type === 'start') && differences.some(({ field }) => field !== 'state'));
 
 /** @returns Undefined if the plan updates or replaces no service of the stack. */
-export function updateScope(view: View, caller: Caller, set: string, { changes }: ApplyPlan): UpdateScope | undefined {
+export function updateScope(view: View, caller: Caller, set: string, { changes, prepare = [] }: ApplyPlan): UpdateScope | undefined {
   const all = objectsOfSets(view, markPrefix(caller.project, set), ['volume', 'instance']);
   const own = all.filter((one) => mayRequest(view, caller, 'GET', one));
   const isOf = (change: ApplyChange, one: SetObject): boolean => objectUrl(change) === objectUrl(one);
@@ -40,8 +40,10 @@ export function updateScope(view: View, caller: Caller, set: string, { changes }
     (change) => change.kind === 'instance' && change.action === 'update' && own.some((one) => isOf(change, one)),
   );
   const ofServices = (action: string): ApplyChange | undefined => changes.find((one) => one.kind === 'instance' && one.action === action);
+  const givesUpPort = (change: ApplyChange): boolean =>
+    prepare.some((step) => step.type === 'edit' && step.url === objectUrl(change) && 'devices' in step.fields);
   // A service that was renamed in the file is a new version too.
-  const first = updates.find(startsNewVersion) ?? (ofServices('delete') && ofServices('create'));
+  const first = updates.find(startsNewVersion) ?? updates.find(givesUpPort) ?? (ofServices('delete') && ofServices('create'));
   if (first === undefined) return undefined;
   const services = own.flatMap((one) => (one.kind === 'instance' ? (findInstanceById(view, one.id) ?? []) : []));
   const isWritten = (one: SetObject): boolean => services.flatMap(writableDisks).some((disk) => isOn(disk, one));

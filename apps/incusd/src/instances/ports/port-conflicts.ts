@@ -29,6 +29,8 @@ const portText = (wanted: PublishedPorts, other: PortSpan): string =>
 export class PortConflicts<Instance extends Publisher> {
   /** The instances so far, as the plan leaves them. Undefined for one that will not run. */
   private readonly planned = new Map<string, Instance | undefined>();
+  /** By instance: the devices whose ports an earlier instance of the plan takes. */
+  private readonly awaited = new Map<string, string[]>();
   private readonly instancesOf = memoized((nodeId: number) =>
     this.facts.instancesOf(nodeId).map((instance) => ({ instance, ports: publishedPorts(instance.expandedDevices) })),
   );
@@ -51,10 +53,15 @@ export class PortConflicts<Instance extends Publisher> {
       if (twin) throw conflict(`${portText(ports, twin)} is also that of device ${quote(twin.device)}. Remove one of them`);
       const holders = await this.holdersOf(instance.nodeId, ports);
       if (holders.some((one) => keyOf(one.instance) === keyOf(instance) && isSameSpan(one.ports, ports))) continue;
-      notes.push(...holders.flatMap((one) => this.judge(instance, one.instance, portText(ports, one.ports))));
+      notes.push(...holders.flatMap((one) => this.judge(instance, one.instance, one.ports.device, portText(ports, one.ports))));
       await this.requireFreeOnHost(instance.nodeId, ports, holders);
     }
     return notes;
+  }
+
+  /** The devices whose ports the instance must give up before the other changes. */
+  awaitedFrom(instance: Instance): readonly string[] {
+    return this.awaited.get(keyOf(instance)) ?? [];
   }
 
   /** The instances that have any of these ports now. */
@@ -69,9 +76,10 @@ export class PortConflicts<Instance extends Publisher> {
   }
 
   /** A holder that the plan comes to later gets the error then, unless it gives the port up. */
-  private judge(instance: Instance, holder: Instance, port: string): string[] {
+  private judge(instance: Instance, holder: Instance, device: string, port: string): string[] {
     if (this.planned.has(keyOf(holder)) || this.facts.isPruned(holder)) return [];
     if (!this.facts.mayFollow(instance, holder) || !this.facts.isVisible(holder)) throw this.takenBy(holder, port);
+    this.awaited.set(keyOf(holder), [...this.awaitedFrom(holder), device]);
     return [`${port} is free only when instance ${quote(holder.name)} has given it up`];
   }
 
