@@ -103,7 +103,7 @@ come_back() {
   eventually favor_raft
   eventually has_current_copy
   is "$(cat /sys/fs/cgroup/lxc.payload.c1*/cgroup.events | grep -c 'populated 1')" 1
-  on two cluster restore one --force --quiet
+  eventually on two cluster restore one --force --quiet
   eventually runs_on one
   holds one 'full incremental later'
   passed 'the returned server gets a replica, and the container moves back'
