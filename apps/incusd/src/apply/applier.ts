@@ -72,8 +72,13 @@ export class Applier {
   /** Call it with the lock of the set. */
   async apply(run: Run, held: HeldSet, post: ApplyRunPost, facts: RunFacts = {}): Promise<void> {
     await this.updates.clearAway(run, held);
-    const staying = facts.keepsVolumes === true ? this.store.readNow((view) => volumesOfStack(view, run.caller.project, post.set)) : [];
-    await this.record(run, held, await this.carryOut(run, held, post, facts), staying);
+    // The run may delete the disks that show where a volume went.
+    const volumes = isStack(post.set) ? this.store.readNow((view) => volumesOfStack(view, run.caller.project, post.set)) : [];
+    const objects = await this.carryOut(run, held, post, facts);
+    const moved = volumes.filter((one) => one.hasMoved && !objects.some((other) => objectUrl(other) === objectUrl(one)));
+    await this.record(run, held, objects, moved);
+    if (post.prune && facts.keepsVolumes !== true)
+      for (const one of moved) run.note(`The ${applyTitle(one)} stays, because it was moved or renamed`);
   }
 
   /** As {@link apply}, for objects that no file has described: the set owns no more than before. */
@@ -155,15 +160,18 @@ export class Applier {
 
   /**
    * What the set no longer describes keeps its record as long as it has the mark.
-   * @param staying The volumes of a stack that goes down, which may have moved.
+   * @param moved The moved volumes of a stack that the file does not name yet.
    */
-  private record({ caller }: Run, held: HeldSet, objects: readonly ApplyObject[], staying: readonly StackVolume[] = []): Promise<void> {
+  private record({ caller }: Run, held: HeldSet, objects: readonly ApplyObject[], moved: readonly StackVolume[] = []): Promise<void> {
     const marked = this.store.readNow((view) => objectsOfSets(view, markPrefix(caller.project, held.record.name)));
     const known = new Set([...marked, ...objects].map((one) => objectUrl(one)));
-    for (const { describedUrl } of staying) known.add(describedUrl);
     const kept = Object.entries(held.record.written).filter(([url]) => known.has(url));
     const own = this.editable(caller, objects).map((one) => [objectUrl(one), writtenBy(one)] as const);
-    return this.saveWritten(held, Object.fromEntries([...kept, ...own]));
+    const away = moved.map((one) => {
+      const had = held.record.written[one.describedUrl] ?? { config: [], devices: {} };
+      return [one.describedUrl, one.mayBeCopy ? had : { ...had, movedTo: objectUrl(one) }] as const;
+    });
+    return this.saveWritten(held, Object.fromEntries([...kept, ...away, ...own]));
   }
 
   private async saveWritten(held: HeldSet, written: Readonly<Record<string, Written>>): Promise<void> {

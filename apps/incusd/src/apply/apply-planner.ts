@@ -45,7 +45,7 @@ interface Owner {
   readonly prefix: string;
   /** Undefined: the set owns all keys of its objects. */
   readonly written: Readonly<Record<string, Written>> | undefined;
-  /** Of a stack, without those that the run prunes. */
+  /** Empty unless the set is a stack. */
   readonly volumes: readonly StackVolume[];
   /** The links of the objects in the files. */
   readonly described: ReadonlySet<string>;
@@ -103,7 +103,7 @@ export class ApplyPlanner {
       const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
       const volumes = isStack(post.set) ? scene.read((view) => volumesOfStack(view, caller.project, post.set)) : [];
       const described = new Set(objects.map((one) => objectUrl(one)));
-      const owner = { prefix, written, described, volumes: volumes.filter(({ mark }) => !scene.pruned.has(mark)) };
+      const owner = { prefix, written, described, volumes };
       const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
@@ -140,7 +140,7 @@ export class ApplyPlanner {
       return allowed(scene, 'create', wanted, await kind.create(scene, { ...wanted, config }));
     }
     const isOwn = found.config[APPLY_KEYS.set] === mark;
-    const hasMoved = volumes.some((one) => objectUrl(one) === url && one.describedUrl !== url);
+    const hasMoved = volumes.some((one) => objectUrl(one) === url && one.hasMoved);
     if (hasMoved && scene.may('PUT', wanted)) scene.marking.push(markStep(found.url ?? url, [mark]));
     if (wanted.exclusive && !isOwn && !hasMoved)
       throw invalid('It exists already, and this set did not create it. Rename one of them, or use a different project');

@@ -211,6 +211,7 @@ describe('a stack', () => {
       [['stop', 'move', 'down'], 'big', 'data'],
       [['down', 'move'], 'big', 'data'],
       [['stop', 'rename'], 'pool', 'rows'],
+      [['stop', 'rename', 'down'], 'pool', 'rows'],
     ] as const)('by %j gets no empty one, and has it again when the file names it', async (names, pool, name) => {
       for (const step of names) await steps[step]();
       expect(await apply(shop('100'))).toContain(`its data is in volume ${pool}/${name}`);
@@ -220,7 +221,8 @@ describe('a stack', () => {
     });
 
     test('only in the file gets no empty one', async () => {
-      expect(await apply(naming('big', 'data'))).toContain('its data is in volume pool/data');
+      for (const prune of [false, true])
+        expect(await apply({ ...naming('big', 'data'), prune })).toContain('its data is in volume pool/data');
     });
 
     test('as a copy begins anew after its own was deleted', async () => {

@@ -12,6 +12,9 @@ import { objectsOfSets } from './set-objects.js';
 export interface StackVolume extends Marked {
   /** Its link when the stack last described it. */
   readonly describedUrl: string;
+  readonly hasMoved: boolean;
+  /** No service has used it at this place, so it may be a copy that somebody keeps. */
+  readonly mayBeCopy: boolean;
 }
 
 /** The volumes that have the data of a stack, wherever they are now. A copy has the mark too, but counts only in place of its source. */
@@ -25,11 +28,14 @@ export function volumesOfStack(view: View, project: string, set: string): StackV
   const present = new Set(volumes.map((one) => objectUrl(one)));
   const disks = objectsOfSets(view, prefix, ['instance']).flatMap(({ id }) => Object.values(findInstanceById(view, id)?.devices ?? {}));
   const written = findAppliedSet(view, project, set)?.written ?? {};
-  return volumes.filter((one) => {
-    if (present.has(one.describedUrl)) return objectUrl(one) === one.describedUrl;
-    if (disks.some(({ pool, source }) => pool === one.pool && source?.split('/')[0] === one.name)) return true;
+  return volumes.flatMap((one): StackVolume[] => {
+    const url = objectUrl(one);
+    if (present.has(one.describedUrl)) return url === one.describedUrl ? [{ ...one, hasMoved: false, mayBeCopy: false }] : [];
+    const record = Object.hasOwn(written, one.describedUrl) ? written[one.describedUrl] : undefined;
+    const wasUsed = record?.movedTo === url || disks.some(({ pool, source }) => pool === one.pool && source?.split('/')[0] === one.name);
     // A rename of an unused volume is the way to set it aside.
-    return Object.hasOwn(written, one.describedUrl) && nameIn(one.describedUrl) === nameIn(objectUrl(one));
+    const isNamesake = record !== undefined && nameIn(one.describedUrl) === nameIn(url);
+    return wasUsed || isNamesake ? [{ ...one, hasMoved: true, mayBeCopy: !wasUsed }] : [];
   });
 }
 
@@ -37,17 +43,18 @@ const nameIn = (url: string): string | undefined => url.split('/').at(-1);
 
 /**
  * For a volume of the file that does not exist.
- * @param others Those of {@link volumesOfStack} that the run neither describes nor prunes.
+ * @param others Those of {@link volumesOfStack} that the run does not describe.
  * @throws Fault `invalid` if one of them has its data
  */
 export function refuseEmptyTwin(wanted: ApplyObject, others: readonly StackVolume[]): void {
-  const twin = others.find(({ name, describedUrl }) => name === wanted.name || describedUrl === objectUrl(wanted));
+  const twins = others.filter(({ name, describedUrl }) => name === wanted.name || describedUrl === objectUrl(wanted));
+  const twin = twins.find(({ mayBeCopy }) => !mayBeCopy) ?? twins[0];
   if (twin === undefined) return;
   const fields = [
     ...(twin.name === wanted.name ? [] : [`"name: ${twin.name}"`]),
     ...(twin.pool === wanted.pool ? [] : [`"x-incus: {pool: ${twin.pool}}"`]),
   ];
   throw invalid(
-    `It would be empty, because its data is in ${applyTitle(twin)}. Give the volume ${fields.join(' and ')} in the file, or move the data with "incus storage volume move"`,
+    `It would be empty, because its data is in ${applyTitle(twin)}. Give the volume ${fields.join(' and ')} in the file, or move the data with "incus storage volume move". To begin with an empty volume, take the stack down and rename that one`,
   );
 }

@@ -81,7 +81,7 @@ export class ImageVolumes {
     const added = missing.map((path): [string, ConfigMap] => {
       const source = prefixOf(set, wanted) + nameOfPath(path);
       // No file can say that this volume has moved.
-      const home = volumes.find(({ name }) => name === source)?.pool ?? pool ?? '';
+      const home = volumes.find(({ name, mayBeCopy }) => name === source && !mayBeCopy)?.pool ?? pool ?? '';
       return [DEVICE + nameOfPath(path), { type: 'disk', path, pool: home, source, 'initial.copy': 'true' }];
     });
     return { ...kept, ...Object.fromEntries(added) };

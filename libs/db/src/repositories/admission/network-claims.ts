@@ -34,7 +34,7 @@ export function refuseClosedNetworks(view: View, projectName: string, before: De
     const mark = view.get<{ value: string }>(MARK_OF_SHARED_NETWORK, name, APPLY_KEYS.set)?.value ?? '';
     if (isClosedStackNetwork({ name, config: { [APPLY_KEYS.set]: mark } }, project))
       throw invalid(
-        `Network not allowed in project: ${quote(name)} belongs to a stack. An administrator can name it in restricted.networks.access`,
+        `Network not allowed in project: ${quote(name)} belongs to a stack. An administrator can list it in restricted.networks.access, with all other networks of the project`,
       );
   }
 }

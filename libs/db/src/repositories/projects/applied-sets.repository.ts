@@ -12,6 +12,8 @@ export interface Written extends Partial<Pick<ApplyObject, 'depends_on' | 'waits
   /** The options of each. */
   readonly devices: Readonly<Record<string, readonly string[]>>;
   readonly runsOnce?: boolean;
+  /** For a volume that was moved or renamed: the link under which a service has last used it. */
+  readonly movedTo?: string;
 }
 
 /** The ID tells an object from a later one of its name. */
