@@ -8,8 +8,6 @@ import { parseRawIdmap, type RawIdmapEntry } from '../values/raw-idmap.js';
 import { REPLICATION_MEMBERS } from '../instances/replication.js';
 import { isTmpfsDisk } from '../devices/devices.js';
 import { instanceConfigKey } from '../instances/instance-config-keys.js';
-import { APPLY_KEYS } from '../server/apply.js';
-import { STACK_SET_PREFIX } from '../server/stack.js';
 
 /** What a restriction says where the project does not. Those that are not here say nothing. */
 const DEFAULTS: Readonly<Record<string, string>> = {
@@ -224,18 +222,6 @@ export function networkAllowed(restrictions: ConfigMap, network: string, managed
   if (nics === 'block') return false;
   if (!managed && nics !== 'allow') return false;
   return isListed(restrictions, 'restricted.networks.access', network);
-}
-
-interface Configured {
-  readonly name: string;
-  readonly config: ConfigMap;
-}
-
-/** The network of a stack is closed to restricted projects other than the stack's own, unless their list names it. */
-export function isClosedStackNetwork(network: Configured, project: Configured): boolean {
-  const [owner, set = ''] = (network.config[APPLY_KEYS.set] ?? '').split('/');
-  if (!set.startsWith(STACK_SET_PREFIX) || owner === project.name || !isRestrictedProject(project.config)) return false;
-  return !listed(project.config, 'restricted.networks.access').includes(network.name);
 }
 
 /** Whether a list of a restricted project allows a name. A list that is not set allows all. */

@@ -1,6 +1,6 @@
 import { faultFrom, notFound } from '@incus/base/fault.js';
 import { isFalseOrEmpty, quote } from '@incus/api/values/go-text.js';
-import { isClosedStackNetwork, networkAllowed as isNetworkAllowed } from '@incus/api/projects/project-restrictions.js';
+import { networkAllowed as isNetworkAllowed } from '@incus/api/projects/project-restrictions.js';
 import { getNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import {
   effectiveProjectOf,
@@ -9,6 +9,7 @@ import {
   type ProjectRecord,
 } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { isClosedStackNetwork } from '@incus/api/server/stack-networks.js';
 import type { Caller } from '../../access/caller.js';
 
 /** The project that a request names, and the project that owns its networks. */

@@ -2,7 +2,8 @@ import { invalid, notFound } from '@incus/base/fault.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
-import { isClosedStackNetwork, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { isClosedStackNetwork } from '@incus/api/server/stack-networks.js';
 import type { View } from '../../store/store.js';
 import { effectiveProject, findProject } from '../projects/projects.repository.js';
 
