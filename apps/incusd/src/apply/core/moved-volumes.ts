@@ -13,7 +13,7 @@ export interface StackVolume extends Marked {
   /** Its link when the stack last described it. */
   readonly describedUrl: string;
   readonly hasMoved: boolean;
-  /** No service has used it at this place, so it may be a copy that somebody keeps. */
+  /** No service has attached it under this pool and name, so it may be a backup copy. */
   readonly mayBeCopy: boolean;
 }
 
