@@ -51,6 +51,8 @@ export class DnsmasqProcess {
   /** When this daemon last sent a SIGHUP, by `performance.now()`. Undefined before the first one. */
   private toldMs: number | undefined;
   private due: NodeJS.Timeout | undefined;
+  /** A SIGHUP would end a dnsmasq that has not installed its handler yet. */
+  private isStarting = false;
   /** A reload that nothing waits for. */
   private cleanup: NodeJS.Timeout | undefined;
   /** The MAC and IP addresses of hosts files that are gone, and that dnsmasq has until its next reload. */
@@ -196,6 +198,10 @@ export class DnsmasqProcess {
 
   private tell(): void {
     this.dropReloads();
+    if (this.isStarting) {
+      this.due = setTimeout(() => this.tellLate(), HOSTS_PAUSE_MS).unref();
+      return;
+    }
     this.toldMs = performance.now();
     this.writeNames();
     const running = this.find();
@@ -215,6 +221,11 @@ export class DnsmasqProcess {
   }
 
   private async start(args: readonly string[]): Promise<void> {
+    this.isStarting = true;
+    await this.launch(args).finally(() => (this.isStarting = false));
+  }
+
+  private async launch(args: readonly string[]): Promise<void> {
     rmSync(this.paths.pid, { force: true });
     const { pid, exited } = await startDetached([PROGRAM, ...args], this.paths.log);
     let ended: string | undefined;
