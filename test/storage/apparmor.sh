@@ -116,8 +116,11 @@ part_container() {
   passed 'the profile is outside the volume, and applies to file transfers'
 
   incus launch busybox c2 --storage default -c security.privileged=true
-  incus exec c2 -- sh -ec 'mkdir /a /b; mount -t tmpfs tmpfs /a; mount -o bind /a /b; ! mount -t proc proc /b' </dev/null
-  passed 'a privileged container mounts a tmpfs, but no second procfs'
+  incus exec c2 -- sh -ec 'mkdir /a /b; mount -t tmpfs tmpfs /a; mount -o bind /a /b' </dev/null
+  # BusyBox tries again read-only, which parser 3.0 cannot deny. test/real-host/apparmor.test.ts has parser 4.
+  incus exec c2 -- sh -c 'mount -t proc proc /b; ! grep " /b proc rw" /proc/mounts' </dev/null
+  denials | grep 'fstype="proc"'
+  passed 'a privileged container mounts a tmpfs, but no second writable procfs'
 
   incus stop c1 c2 --force
   [ "$(loaded)" = 0 ]
