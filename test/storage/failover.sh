@@ -62,6 +62,8 @@ replicate() {
   write one full
   on one snapshot create c1 first
   on one config set c1 replication.members=one,two replication.interval=24h
+  # On a busy emulator the first update can outlast its pause.
+  eventually on one replication sync c1
   eventually has_current_copy
   on one config set cluster.healing_threshold=60
   eventually is_protected

@@ -182,7 +182,7 @@ export const SUITES = [
   forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
   forRelease('replication', 'replication stalled-member-healing.', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
   forRelease('takeover', 'takeover. takeover-cluster.', TAKEOVER),
-  forRelease('vms', 'debian-machine. disk-views. live-migration. machine- vm-', VMS),
+  slow('release/vms', release('debian-machine. disk-views. live-migration. machine- vm-'), VMS, ...FOR_RELEASE, 'other QEMUs'),
   variant('conformance-live', ['test/conformance/'], ['libs/api/', 'apps/incusd/src/http/'], 'stock daemon 7.0'),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
