@@ -38,6 +38,8 @@ export interface Wish {
   readonly networks: readonly string[];
   /** Members that will not do for a reason that the caller knows, by name. */
   readonly unfit?: ReadonlyMap<string, string> | undefined;
+  /** Members on which a port that it publishes is taken, each with the reason. */
+  readonly takenPorts?: ReadonlyMap<string, string> | undefined;
   /** Members with a copy of the instance. They are chosen before all others, if one of them will do. */
   readonly preferred?: readonly string[] | undefined;
   /** Somebody has decided already: no other member will do. */
@@ -129,7 +131,7 @@ function refusal(candidate: Candidate, wish: Wish): string | undefined {
   if (pool !== undefined) return `does not have the storage pool ${pool}`;
   const network = wish.networks.find((name) => !candidate.networks.has(name));
   if (network !== undefined) return `does not have the network ${network}`;
-  return neededStall(candidate, wish) ?? wish.unfit?.get(candidate.name);
+  return neededStall(candidate, wish) ?? wish.unfit?.get(candidate.name) ?? wish.takenPorts?.get(candidate.name);
 }
 
 function neededStall({ stalled = [] }: Candidate, { pools, paths = [] }: Wish): string | undefined {

@@ -36,6 +36,7 @@ import { withReplicas } from './replicated-wish.js';
 import { dependentDisks, isCephfsDisk, isRootDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
+import { portObstacles } from '../instances/placement/taken-ports.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -142,6 +143,7 @@ export class MovableInstances {
           labelled: labelledOf(record.project, record.name, config),
         }),
         ...limits,
+        takenPorts: portObstacles(view, record),
       },
     };
   }

@@ -7,6 +7,7 @@ import { completeCopies, isFinal, planReplication, type ReplicationPlan } from '
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Labelled, Layout } from '@incus/scheduler/layout.js';
+import { portObstacles } from '../instances/placement/taken-ports.js';
 import { whyOwnerIsAwaited } from './absent-owner.js';
 
 /** The members whose complete copy is still wanted, newest copy first. */
@@ -41,22 +42,31 @@ export function rankedHolders(
   degraded: readonly string[] = [],
 ): NodeRecord[] {
   const holders = holdersOf(plan);
-  if (instance === undefined && degraded.length === 0) return holders;
+  const taken = portObstacles(view, plan.instance);
+  if (instance === undefined && degraded.length === 0 && taken.size === 0) return holders;
   const takenMs = (node: NodeRecord | undefined): number =>
     Date.parse(completeCopies(plan).find(({ nodeId }) => nodeId === node?.id)?.takenAt ?? '');
   const oldestMs = takenMs(holders[0]) - replicationIntervalMs(plan.instance.expandedConfig);
   const followers = (instance === undefined ? [] : layout.others(instance)).flatMap(({ project, name, rule, standing }) => {
     const tie = [instance?.rule, rule].find((one) => one?.policy === 'together' && one.isRequired);
     if (tie === undefined || standing !== 'leaving') return [];
-    return [{ scope: tie.scope, copies: holdersOf(planReplication(view, getInstance(view, project, name), isSharedPool)) }];
+    const follower = getInstance(view, project, name);
+    const blocked = portObstacles(view, follower);
+    return [
+      { scope: tie.scope, copies: holdersOf(planReplication(view, follower, isSharedPool)).filter((node) => !blocked.has(node.name)) },
+    ];
   });
   return holders
     .map((node) => ({
       node,
+      isBlocked: taken.has(node.name),
       left: followers.filter(({ scope, copies }) => !copies.some(({ name }) => layout.isSamePlace(scope, name, node.name))).length,
       isAvoided: takenMs(node) < oldestMs || degraded.includes(node.name),
       cost: takenMs(node) >= oldestMs ? layout.judge(instance, node.name).cost : Number.MAX_SAFE_INTEGER,
     }))
-    .sort((a, b) => a.left - b.left || Number(a.isAvoided) - Number(b.isAvoided) || a.cost - b.cost)
+    .sort(
+      (a, b) =>
+        Number(a.isBlocked) - Number(b.isBlocked) || a.left - b.left || Number(a.isAvoided) - Number(b.isAvoided) || a.cost - b.cost,
+    )
     .map(({ node }) => node);
 }

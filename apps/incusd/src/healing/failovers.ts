@@ -30,6 +30,7 @@ import { staysWithMember } from '../replication/core/replication-status.js';
 import { StoreOf } from '../store.port.js';
 import { holdersOf, needsConsent, rankedHolders } from './copy-holders.js';
 import { isUnanswered } from '../member/unanswered.js';
+import { portObstacles } from '../instances/placement/taken-ports.js';
 
 const ran = ({ instance }: ReplicationPlan): boolean => instance.config['volatile.last_state.power'] === 'RUNNING';
 
@@ -79,11 +80,13 @@ export class Failovers {
     const layout = layoutFor(view, labelled);
     if (isLost) layout.markLeaving(location);
     const degraded = candidates.filter(isDegraded).map((one) => one.name);
+    // A user may rescue the instance of a lost member, and change its port afterwards.
+    const takenPorts = isLost && unaskedAtMs === undefined ? undefined : portObstacles(view, plan.instance);
     const reasons: string[] = [];
     for (const node of rankedHolders(view, plan, labelled, layout, degraded).filter((one) => member === undefined || one.name === member)) {
       const own = candidates.filter((one) => one.name === node.name);
       const reason =
-        place(own, { ...wish, isByHand: true }, layout).refused.get(node.name) ??
+        place(own, { ...wish, takenPorts, isByHand: true }, layout).refused.get(node.name) ??
         (isLost ? failoverObstacle : volumeObstacle)(view, plan, node.id) ??
         (isLost && isExempt(view, plan.instance.id, plan.instance.nodeId) ? EXEMPT : undefined) ??
         (unaskedAtMs === undefined ? undefined : needsConsent(view, plan, node.id, unaskedAtMs));

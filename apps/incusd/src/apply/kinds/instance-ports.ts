@@ -10,7 +10,7 @@ import {
 import type { View } from '@incus/db/store/store.js';
 import { HostPorts } from '../../instances/ports/host-ports.service.js';
 import { PortConflicts } from '../../instances/ports/port-conflicts.js';
-import { publishedPorts, spanOf, wantsFreePort, withFreePorts } from '../../instances/ports/published-ports.js';
+import { publishedPorts, spanOf, wantsFreePort, withFreePorts } from '../../instances/devices/proxy/published-ports.js';
 import type { Scene } from '../core/scene.js';
 import { setOf } from '../core/set-marks.js';
 import { objectUrl } from '../core/object-names.js';

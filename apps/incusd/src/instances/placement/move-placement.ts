@@ -14,6 +14,7 @@ import { requestedProfiles } from '../core/requested-profiles.js';
 import { ClusterCpus } from './cluster-cpus.service.js';
 import { noMemberFault } from './placement-planner.js';
 import { PlacementScriptlet } from './placement-scriptlet.js';
+import { portObstacles } from './taken-ports.js';
 
 /** Chooses or checks the target of a move that a client asks for. */
 @Injectable()
@@ -46,7 +47,11 @@ export class MovePlacement {
       const labelled = movedLabelled(instance, after);
       return {
         candidates: this.facts.candidates(view),
-        wish: { ...this.facts.wish(view, project, { devices, architectures: [architecture], group, labelled }), unfit },
+        wish: {
+          ...this.facts.wish(view, project, { devices, architectures: [architecture], group, labelled }),
+          unfit,
+          takenPorts: portObstacles(view, instance),
+        },
         layout: layoutFor(view, labelled),
       };
     });

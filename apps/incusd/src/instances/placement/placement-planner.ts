@@ -19,6 +19,7 @@ import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findStorageVolume, membersOfVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { membersWithPorts } from './taken-ports.js';
 
 /** An instance that does not exist yet, with its profiles applied. Its project, pools and networks need not exist either. */
 export interface PlannedInstance extends Omit<PlacementRequest, 'reason'> {
@@ -101,7 +102,14 @@ export class PlacementPlanner {
       labelled: labelledOf(project, name, config),
     });
     if (target !== '' && !target.startsWith('@')) return { ...wish, member: target, isByHand: true };
-    return found === undefined ? wish : { ...wish, unfit: withoutVolumes(view, project, devices) };
+    return this.preferringFreePorts(view, found === undefined ? wish : { ...wish, unfit: withoutVolumes(view, project, devices) }, devices);
+  }
+
+  /** A new instance need not start, so a taken port only counts if a different member will do. */
+  private preferringFreePorts(view: View, wish: Wish, devices: DevicesMap): Wish {
+    const strict = { ...wish, takenPorts: membersWithPorts(view, devices) };
+    if (strict.takenPorts.size === 0) return wish;
+    return suitable(this.facts.candidates(view), strict, layoutFor(view, wish.labelled)).length > 0 ? strict : wish;
   }
 }
 

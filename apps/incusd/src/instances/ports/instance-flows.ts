@@ -18,7 +18,7 @@ import { objectName } from '../../access/object-name.js';
 import type { Need } from '../../networks/watches/blocked-traffic.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { isWildcard } from '../devices/proxy/listen-addresses.js';
-import { type PublishedPorts, publishedPorts } from './published-ports.js';
+import { type PublishedPorts, publishedPorts } from '../devices/proxy/published-ports.js';
 
 type Instance = Pick<InstanceRecord, 'id' | 'project' | 'name' | 'expandedConfig' | 'expandedDevices'>;
 

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { HostPort } from '../../member/host-port.js';
 import { PortConflicts, type PortFacts, type Publisher } from './port-conflicts.js';
-import { publishedPorts, withFreePorts } from './published-ports.js';
+import { publishedPorts, withFreePorts } from '../devices/proxy/published-ports.js';
 
 const publisher = (name: string, listen: string, more = {}): Publisher => ({
   ...{ project: 'shop', name, nodeId: 1 },

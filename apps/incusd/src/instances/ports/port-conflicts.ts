@@ -4,7 +4,15 @@ import { memoized } from '@incus/base/memoized.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { HostPort } from '../../member/host-port.js';
 import { isWildcard, listensBesideDns } from '../devices/proxy/listen-addresses.js';
-import { isBlockedBy, isSameAddress, overlap, type PortSpan, type PublishedPorts, publishedPorts, spanOf } from './published-ports.js';
+import {
+  isBlockedBy,
+  isSameAddress,
+  overlap,
+  type PortSpan,
+  type PublishedPorts,
+  publishedPorts,
+  spanOf,
+} from '../devices/proxy/published-ports.js';
 
 export type Publisher = Pick<InstanceRecord, 'project' | 'name' | 'nodeId' | 'expandedDevices'>;
 

@@ -3,7 +3,7 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Tx } from '../../store/store.js';
 
 /** Numbers of device types in the `type` column, as Incus has them. */
-const DEVICE_TYPES = [
+export const DEVICE_TYPES = [
   'none',
   'nic',
   'disk',
