@@ -96,12 +96,12 @@ test('the daemon makes HTTP clients only in outgoing-calls.ts, and a project is 
     'instances/core/instance-types.ts',
     'notifications/notification-sender.ts',
   ]);
-  // These connect to the daemon's own socket, or to a member.
+  // These connect to the daemon itself, or to a member.
   expect(using(/^import .*\b(request|get)\b.* from 'node:https?'/m)).toEqual([
     'cluster-log/recovery-commands.ts',
     'healing/deputy/lease-questions.ts',
+    'http/own-requests.ts',
     'member/member-client.ts',
-    'projects/own-api.ts',
   ]);
 });
 

@@ -23,7 +23,7 @@ const orders = {
   'apps/console/src/pages':
     'login objects backups replication protection apps instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
-  'apps/incusd/src': `config access member http events operations warnings changes files web-pages networks storage buckets drivers images
+  'apps/incusd/src': `config access member http events operations warnings changes workflows files web-pages networks storage buckets drivers images
     instances host-state profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
     stacks healing floating reboots protection health notifications support metrics usage-history cluster-log metadata`,
   'apps/incusd/src/access': 'openfga scriptlet',
@@ -140,7 +140,9 @@ export const RULES = [
   {
     name: 'features do not import what puts the daemon together',
     from: { path: '^apps/incusd/src/[^/]+/', pathNot: '[.]test[.]ts$' },
-    to: { path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers|change-participants)[.]ts$' },
+    to: {
+      path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers|change-participants|workflow-kinds)[.]ts$',
+    },
   },
   {
     name: 'controllers are known to their module only, and to those that extend them',

@@ -56,6 +56,7 @@ import { ChangesModule } from './changes/changes.module.js';
 import { type TrustedClock, TrustedClockOf } from './member/trusted-clock.js';
 import { NotificationsModule } from './notifications/notifications.module.js';
 import { StacksModule } from './stacks/stacks.module.js';
+import { WorkflowsModule } from './workflows/workflows.module.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -153,6 +154,9 @@ export const FEATURES = [
 @Module({})
 export class DaemonModule {
   static of(foundation: Foundation): DynamicModule {
-    return { module: DaemonModule, imports: [FoundationModule.of(foundation), ChangesModule, StorageCoreModule, ...FEATURES] };
+    return {
+      module: DaemonModule,
+      imports: [FoundationModule.of(foundation), ChangesModule, WorkflowsModule, StorageCoreModule, ...FEATURES],
+    };
   }
 }

@@ -54,7 +54,7 @@ import { InstanceAutostart } from './instances/startup/instance-autostart.js';
 import { InterruptedUpdates } from './instances/startup/interrupted-updates.js';
 import { InstanceRecovery } from './instances/startup/instance-recovery.js';
 import { InstanceSnapshotKind } from './instances/snapshots/instance-snapshot-kind.js';
-import { until, within } from './deadline.js';
+import { within } from './deadline.js';
 import { Lifecycle, LifecycleOf } from './lifecycle.js';
 import { Log } from './log.js';
 import { IdleHeap } from './idle-heap.js';
@@ -125,7 +125,6 @@ import { FloatingReconciler } from './floating/floating.reconciler.js';
 import { BackendReporter } from './instances/health-checks/backend-reporter.js';
 import { BgpPrefixes } from './networks/bgp/bgp-prefixes.js';
 import { MeshTargetsReconciler } from './networks/load-balancers/mesh-targets.reconciler.js';
-import { StackRecovery } from './stacks/stack-recovery.js';
 import { StallWatch } from './health/facts/stall-watch.js';
 import { AnnouncedRestart } from './healing/announced-restart.js';
 import { FrozenGuests } from './healing/frozen-guests.js';
@@ -136,6 +135,9 @@ import { ColdStart } from './healing/cold-start.js';
 import { OffMembers } from './healing/off-members.js';
 import { OwnShutdown } from './reboots/own-shutdown.js';
 import { OwnLease } from './healing/own-lease.js';
+import { OwnRequests } from './http/own-requests.js';
+import { WorkflowRecovery } from './workflows/workflow-recovery.js';
+import { workflowKinds } from './workflow-kinds.js';
 
 /** For the rebalancer to undo a move that the stop has cancelled. */
 const CANCELLED_MOVE_MS = 20_000;
@@ -185,6 +187,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     shutdown,
     nest.get(GuestLeases),
     { start: () => registerUpgrades(nest) },
+    { start: () => nest.get(OwnRequests).serve(handlers.request) },
     { stop: () => nest.get<TrustedClock>(TrustedClockOf.token).stop() },
     nest.get<AuditTrail>(AuditTrailOf.token),
     { stop: () => nest.get(DaemonMetrics).close() },
@@ -360,7 +363,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       start: () =>
         void lifecycle.autostarts(autostart.startAll(lifecycle.stopping)).catch(logFailure('could not start instances automatically')),
     },
-    { start: () => void recoverStacks(nest, lifecycle).catch(logFailure('could not recover the interrupted updates of stacks')) },
+    { start: () => nest.get(WorkflowRecovery).start(Object.values(workflowKinds(nest))), stop: () => nest.get(WorkflowRecovery).stop() },
     nest.get(OwnReboot),
     {
       title: 'announcement',
@@ -375,12 +378,6 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       stop: ({ host }) => (host ? floating.leave() : floating.stay().catch(logFailure('could not promise to keep the floating addresses'))),
     },
   ];
-}
-
-/** The rollback sends requests to this daemon, and must not race the instances that start with it. */
-async function recoverStacks(nest: INestApplication, lifecycle: Lifecycle): Promise<void> {
-  await until(() => lifecycle.phase !== 'starting' && !lifecycle.instancesAreStarting, Infinity, 100);
-  if (lifecycle.phase === 'ready') await nest.get(StackRecovery).recoverAll();
 }
 
 function registerUpgrades(nest: INestApplication): void {

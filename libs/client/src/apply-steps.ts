@@ -21,7 +21,17 @@ const instanceName = (url: string): string => decodeURIComponent(url.split('/')[
 const ifFound = <T>(request: Promise<T>): Promise<T | undefined> =>
   request.catch((error: unknown) => (hasStatus(error, 404) ? undefined : Promise.reject(error as Error)));
 
+export interface InstanceWatch {
+  /** Resolves when the instance may have changed since the last call, and after this time at the latest. */
+  changed(withinMs: number): Promise<void>;
+  close(): void;
+}
+
+const POLLING: InstanceWatch = { changed: () => pause(POLL_MS), close: () => undefined };
+
 export interface StepOptions {
+  /** Without it, a step that waits for an instance polls. */
+  readonly watch?: (stateUrl: string) => InstanceWatch;
   readonly wait?: (operation: RunningOperation) => Promise<unknown>;
   /** Called before each step, and while one waits. @throws To end the run */
   readonly check?: () => void;
@@ -132,9 +142,9 @@ export class ApplySteps {
       case 'stop':
         return this.stop(step.url, step.seconds);
       case 'wait':
-        return this.untilHealthy(step.url, step.seconds, step.may_end === true);
+        return this.watching(step.url, (watch) => this.untilHealthy(watch, step.url, step.seconds, step.may_end === true));
       case 'complete':
-        return this.untilCompleted(step.url);
+        return this.watching(step.url, (watch) => this.untilCompleted(watch, step.url));
       default:
         throw new Error('The plan has a step that this client does not know. Upgrade the client');
     }
@@ -184,21 +194,21 @@ export class ApplySteps {
   }
 
   /** A health check ends its start by itself, after its start period and its retries, unless the instance pauses or starts again. */
-  private async untilHealthy(url: string, seconds: number, mayEnd: boolean): Promise<void> {
+  private async untilHealthy(watch: InstanceWatch, url: string, seconds: number, mayEnd: boolean): Promise<void> {
     const [first, untilMs] = [await this.stateOf(url), performance.now() + seconds * 1000];
     for (let state = first; ; state = await this.stateOf(url)) {
       const { status, pid, x_health: health } = state;
-      if (mayEnd && (status === 'Stopped' || status === 'Stopping' || pid <= 0)) return this.untilCompleted(url);
+      if (mayEnd && (status === 'Stopped' || status === 'Stopping' || pid <= 0)) return this.untilCompleted(watch, url);
       if (status !== 'Running' && status !== 'Ready') return this.fail(url, `is not running: its status is ${status}`);
       if (pid !== first.pid) return this.fail(url, 'has ended, and was started again');
       if (health?.status === 'unhealthy') return this.fail(url, `is unhealthy. "incus info ${instanceName(url)}" says why`);
       if (health === undefined ? performance.now() >= untilMs : health.status === 'healthy') return;
-      await this.pause();
+      await this.pause(watch, health === undefined ? Math.max(1, untilMs - performance.now()) : Infinity);
     }
   }
 
-  private async untilCompleted(url: string): Promise<void> {
-    for (let ranMs = performance.now(); ; await this.pause()) {
+  private async untilCompleted(watch: InstanceWatch, url: string): Promise<void> {
+    for (let ranMs = performance.now(); ; await this.pause(watch, EXIT_STATUS_MS)) {
       const { status, config } = await this.instanceOf(url);
       const exit = config[EXIT_STATUS_KEY];
       if (status !== 'Stopped') ranMs = performance.now();
@@ -208,8 +218,13 @@ export class ApplySteps {
     }
   }
 
-  private async pause(): Promise<void> {
-    await pause(POLL_MS);
+  private watching(url: string, wait: (watch: InstanceWatch) => Promise<void>): Promise<void> {
+    const watch = this.options.watch?.(url) ?? POLLING;
+    return wait(watch).finally(() => watch.close());
+  }
+
+  private async pause(watch: InstanceWatch, withinMs: number): Promise<void> {
+    await watch.changed(withinMs);
     this.options.check?.();
   }
 

@@ -62,6 +62,15 @@ export interface Caller {
   readonly repeat?: (error: unknown, signal: AbortSignal) => Promise<Operation>;
 }
 
+/** For what the daemon does by itself in a project. The project's limits and restrictions still hold. */
+export const daemonIn = (project: string, signal: AbortSignal = new AbortController().signal): Caller => ({
+  identity: { kind: 'unix', username: 'root' },
+  project,
+  allProjects: false,
+  signal,
+  requestor: { username: '', protocol: 'internal', address: '' },
+});
+
 export const isTrusted = (caller: Caller): boolean => caller.identity.kind !== 'anonymous';
 
 /** What limits a caller, for another member that is asked on its behalf. */

@@ -15,6 +15,7 @@ import { hideUrlSecrets } from '@incus/base/url-secrets.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findAppliedSet, type Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Caller } from '../access/caller.js';
 import { secrecyOf } from '../key-secrecy.js';
 import { clientOf, WorkScheduler } from '../operations/work-scheduler.js';
@@ -27,12 +28,13 @@ import { type Order, orderOf } from './core/ordering.js';
 import { type RunFacts, Scene } from './core/scene.js';
 import { marksOn, markStep, setOf } from './core/set-marks.js';
 import { isStack, objectsOfSets } from './core/set-objects.js';
-import { presumedWritten, withForeign } from './core/written-keys.js';
+import { presumedWritten, withForeign, writtenByEither } from './core/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
 import { requireSameLayout } from './core/stack-layout.js';
 import { PlannedTraffic } from './planned-traffic.js';
 import { refuseEmptyTwin, type StackVolume, volumesOfStack } from './core/moved-volumes.js';
+import { createProtected, noteAdditions } from './core/manual-settings.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -45,6 +47,8 @@ interface Owner {
   readonly prefix: string;
   /** Undefined: the set owns all keys of its objects. */
   readonly written: Readonly<Record<string, Written>> | undefined;
+  /** It also removes what others have added, except the keys that protect data. */
+  readonly ownsAdditions: boolean;
   /** Empty unless the set is a stack. */
   readonly volumes: readonly StackVolume[];
   /** The links of the objects in the files. */
@@ -96,6 +100,7 @@ export class ApplyPlanner {
     const scene = new Scene(this.store, caller, attachers, { ...facts, isStack: isStack(post.set) });
     const prefix = markPrefix(caller.project, post.set);
     try {
+      const ownsAdditions = post.merge_is_default === true && globalConfigNow(this.store).bool('apply.exact');
       const written = post.merge ? (scene.read((view) => findAppliedSet(view, caller.project, post.set))?.written ?? {}) : undefined;
       const projects = new Set(['', caller.project, ...objects.map(({ project }) => project)]);
       const leftOver = (post.prune ? this.leftOver(scene, prefix, objects) : []).filter((one) => !this.leaveToOthers(scene, one, prefix));
@@ -103,7 +108,7 @@ export class ApplyPlanner {
       const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
       const volumes = isStack(post.set) ? scene.read((view) => volumesOfStack(view, caller.project, post.set)) : [];
       const described = new Set(objects.map((one) => objectUrl(one)));
-      const owner = { prefix, written, described, volumes };
+      const owner = { prefix, written, ownsAdditions, described, volumes };
       const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
@@ -123,7 +128,7 @@ export class ApplyPlanner {
   private async change(
     scene: Scene,
     wanted: ApplyObject,
-    { prefix, written, volumes, described }: Owner,
+    { prefix, written, ownsAdditions, volumes, described }: Owner,
     circle: string | undefined,
   ): Promise<ApplyChange | undefined> {
     if (circle !== undefined) throw invalid(circle);
@@ -137,7 +142,12 @@ export class ApplyPlanner {
       const others = volumes.filter((one) => !described.has(objectUrl(one)));
       if (wanted.kind === 'volume') refuseEmptyTwin(wanted, others);
       const config = { ...settingsOf(wanted.config), [APPLY_KEYS.set]: mark };
-      return allowed(scene, 'create', wanted, await kind.create(scene, { ...wanted, config }));
+      return allowed(
+        scene,
+        'create',
+        wanted,
+        await createProtected(scene, kind, { ...wanted, config }, scene.facts.isStack ? written : undefined),
+      );
     }
     const isOwn = found.config[APPLY_KEYS.set] === mark;
     const hasMoved = volumes.some((one) => objectUrl(one) === url && one.hasMoved);
@@ -145,8 +155,11 @@ export class ApplyPlanner {
     if (wanted.exclusive && !isOwn && !hasMoved)
       throw invalid('It exists already, and this set did not create it. Rename one of them, or use a different project');
     claim(scene, wanted, found, mark);
-    const own = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
-    const outcome = await found.update(own === undefined ? wanted : withForeign(wanted, found, own), wanted);
+    const recorded = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
+    const own = recorded && ownsAdditions ? writtenByEither(recorded, presumedWritten(found, true)) : recorded;
+    const merged = own === undefined ? wanted : withForeign(wanted, found, own);
+    noteAdditions(scene, found, wanted, merged);
+    const outcome = await found.update(merged, wanted);
     return outcome && allowed(scene, 'update', wanted, outcome);
   }
 

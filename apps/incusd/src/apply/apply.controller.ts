@@ -6,6 +6,7 @@ import type { Caller } from '../access/caller.js';
 import { accepted, type Reply, sync } from '../http/reply.js';
 import { CallerOf, Json } from '../http/request.js';
 import { StoreOf } from '../store.port.js';
+import { type Peers, PeersOf } from '../member/peers.js';
 import { ApplyPlanner } from './apply-planner.js';
 import { isStack } from './core/set-objects.js';
 import { Applier } from './applier.js';
@@ -17,6 +18,7 @@ export class ApplyController {
     @StoreOf private readonly store: Store,
     @Inject(ApplyPlanner) private readonly planner: ApplyPlanner,
     @Inject(Applier) private readonly applier: Applier,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   @Post('x-plans/apply')
@@ -29,6 +31,7 @@ export class ApplyController {
 
   @Post('x-apply')
   async apply(@CallerOf caller: Caller, @Json(ApplyRunPostSchema) post: ApplyRunPost): Promise<Reply> {
+    if (post.source) this.peers.gate.require('stackSources', 'store the files of a stack');
     return accepted(await this.applier.begin(caller, post));
   }
 }

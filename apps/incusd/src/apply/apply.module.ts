@@ -12,13 +12,16 @@ import { InstanceStates } from './kinds/instance-states.js';
 import { kindProviders } from './kinds/kinds.js';
 import { NewInstances } from './kinds/new-instances.js';
 import { Applier } from './applier.js';
-import { SetLocks } from './run/set-locks.js';
-import { SetRuns } from './run/set-runs.js';
+import { StackOperations } from './run/stack-operations.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
 import { StackUpdates } from './updates/stack-updates.js';
 import { StackRollback } from './updates/stack-rollback.js';
 import { PlannedTrafficController } from './planned-traffic.controller.js';
 import { PlannedTraffic } from './planned-traffic.js';
+import { RunPlanner } from './run-planner.js';
+import { SetRecords } from './set-records.js';
+import { SetWorkflows } from './run/set-workflows.js';
+import { ApplyWorkflow } from './apply-workflow.js';
 
 @Module({
   imports: [ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
@@ -33,11 +36,14 @@ import { PlannedTraffic } from './planned-traffic.js';
     ...kindProviders,
     ImageVolumes,
     Applier,
-    SetLocks,
-    SetRuns,
+    ApplyWorkflow,
+    RunPlanner,
+    SetRecords,
+    SetWorkflows,
+    StackOperations,
     StackRollback,
     StackUpdates,
   ],
-  exports: [Applier, SetLocks, SetRuns, StackRollback, StackUpdates],
+  exports: [ApplyWorkflow, SetWorkflows, StackOperations, StackRollback, StackUpdates],
 })
 export class ApplyModule {}

@@ -42,6 +42,8 @@ import { SetBackups } from './making/set-backups.js';
 import { BucketsModule } from '../buckets/buckets.module.js';
 import { BucketBackups } from './making/bucket-backups.js';
 import { BucketRestores } from './restoring/bucket-restores.js';
+import { DrillWorkflow } from './restoring/drill-workflow.js';
+import { RestoreWorkflow } from './restoring/restore-workflow.js';
 
 @Module({
   imports: [BucketsModule, InstancesModule, OperationsModule],
@@ -75,6 +77,8 @@ import { BucketRestores } from './restoring/bucket-restores.js';
     ResticRunner,
     RestoreOutlook,
     ScratchInstances,
+    DrillWorkflow,
+    RestoreWorkflow,
     ServerBackups,
     SetBackups,
     SourceChecks,

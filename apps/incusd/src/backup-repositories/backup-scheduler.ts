@@ -4,6 +4,7 @@ import { type BackupJobState, ensureBackupJob } from '@incus/db/repositories/bac
 import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { findBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { isHeldByWorkflow } from '@incus/db/repositories/workflows/workflows.repository.js';
 import { ClockOf } from '../clock.js';
 import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
@@ -106,6 +107,9 @@ export class BackupScheduler {
       const subject = plan.subject && findAnySubject(view, plan.subject);
       const isSame = (key: string): boolean => subject?.config[key] === plan.subject?.config[key];
       if (repository?.id !== plan.repository.id || !SCHEDULE_KEYS.every(isSame)) return undefined;
+      // It is due again in the next minute.
+      if (subject !== undefined && subject.kind !== 'bucket' && isHeldByWorkflow(view, { type: subject.kind, id: subject.id }))
+        return undefined;
       const now = { ...plan, repository, subject };
       return subject?.project === plan.subject?.project && this.chores.isOwn(now) ? now : undefined;
     });

@@ -93,6 +93,7 @@ export class RepositoryBackupsController {
   ): Promise<Reply> {
     const found = await this.catalog.find(caller, name, id);
     if (post.in_place === true) return acceptedElsewhere(await this.backups.restoreInPlace(caller, found, post));
+    if (post.restart === true) throw invalid('Only a restore in place restarts an instance');
     return accepted(this.restores.begin(caller, found, post));
   }
 

@@ -1,37 +1,79 @@
-/**
- * Requests that the daemon sends to its own socket for a caller. They pass authorization, forwarding and the audit log like any other,
- * with the rights that the caller has at that moment (decision 82).
- */
-import { randomBytes } from 'node:crypto';
-import type { IncomingMessage } from 'node:http';
-import { TLSSocket } from 'node:tls';
-import { Fault } from '@incus/base/fault.js';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { createServer, type IncomingMessage, request, type RequestListener } from 'node:http';
+import { Duplex } from 'node:stream';
+import { Injectable } from '@nestjs/common';
+import { exchange } from '@incus/client/http-exchange.js';
 import { IncusClient } from '@incus/client/incus-client.js';
-import { UnixTransport } from '@incus/client/unix-transport.js';
+import type { Transport } from '@incus/client/transport.js';
 import type { Caller } from '../access/caller.js';
 
-const HEADER = 'x-incus-own-request';
+/** A request must not inherit the locks or the stale reads of the work that sends it. */
+const detached = AsyncLocalStorage.snapshot();
 
-/** By a secret that lasts as long as the work. */
-const callers = new Map<string, Caller>();
+/** One end of a connection in memory. */
+class Endpoint extends Duplex {
+  peer: Endpoint | undefined;
 
-export async function asCaller<T>(socket: string, caller: Caller, work: (client: IncusClient) => Promise<T>): Promise<T> {
-  const [secret, transport] = [randomBytes(32).toString('hex'), new UnixTransport(socket)];
-  callers.set(secret, caller);
-  try {
-    return await work(new IncusClient(transport, { headers: { [HEADER]: secret }, onWarning: caller.warn }));
-  } finally {
-    callers.delete(secret);
-    transport.close();
+  constructor(readonly caller: Caller) {
+    super();
+  }
+
+  override _read(): void {
+    // The peer pushes what it writes.
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+    // As on a socket, other work runs between a request and its answer.
+    setImmediate(() => {
+      if (!this.destroyed) detached(() => this.peer?.push(chunk));
+      done();
+    });
+  }
+
+  override _final(done: () => void): void {
+    this.peer?.push(null);
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.peer?.push(null);
+    done(error);
   }
 }
 
-/** @returns Undefined for the request of a client. @throws Fault `forbidden`: it must not get the rights of the socket instead */
-export function callerBehind({ headers, socket }: IncomingMessage): Caller | undefined {
-  const secret = headers[HEADER];
-  // A member that passes such a request on says in other headers whom it is for.
-  if (secret === undefined || socket instanceof TLSSocket) return undefined;
-  const caller = callers.get(String(secret));
-  if (caller === undefined) throw new Fault('forbidden', 'not authorized');
-  return caller;
+/** @returns Undefined for the request of a client. */
+export const callerBehind = ({ socket }: IncomingMessage): Caller | undefined => (socket instanceof Endpoint ? socket.caller : undefined);
+
+/**
+ * Hands requests to this daemon's router, within the process. They pass authorization, forwarding and the audit log like any other,
+ * with the rights that their caller has at that moment (decision 82).
+ */
+@Injectable()
+export class OwnRequests {
+  private readonly server = createServer({ requestTimeout: 0 });
+
+  serve(listener: RequestListener): void {
+    this.server.on('request', listener);
+  }
+
+  clientOf(caller: Caller): IncusClient {
+    const transport: Transport = {
+      baseUrl: 'http://incusd',
+      socketPath: '',
+      serverCertificate: '',
+      request: (asked) => exchange(request, asked, { host: 'incusd', createConnection: () => this.connect(caller) }),
+      upgrade: () => Promise.reject(new Error('The daemon opens no sessions with itself')),
+      close: () => undefined,
+    };
+    return new IncusClient(transport, { onWarning: caller.warn });
+  }
+
+  private connect(caller: Caller): Duplex {
+    const client = new Endpoint(caller);
+    const served = new Endpoint(caller);
+    client.peer = served;
+    served.peer = client;
+    detached(() => this.server.emit('connection', served));
+    return client;
+  }
 }

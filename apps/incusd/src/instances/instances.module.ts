@@ -192,6 +192,7 @@ import { MovePreviews } from './migration/move/move-previews.js';
 import { InstanceReplacement } from './in-place/instance-replacement.js';
 import { ReplacementPlanner } from './in-place/replacement-planner.js';
 import { NicMtusReconciler } from './update/nic-mtus.reconciler.js';
+import { ImportWorkflow } from './imports/import-workflow.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -232,6 +233,7 @@ import { NicMtusReconciler } from './update/nic-mtus.reconciler.js';
     GuestImportService,
     GuestPlanner,
     GuestWriter,
+    ImportWorkflow,
     DescriptionKeeper,
     DescriptionWriter,
     PoolScan,

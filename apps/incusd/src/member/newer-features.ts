@@ -144,6 +144,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [keysBelow('volume.backups.'), 21],
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
+  [keysBelow('apply.'), 25],
   [key('cluster.cold_start_wait'), 25],
   [key('cluster.watchdog_device'), 24],
   [key('core.https_floating_address'), 24],
@@ -301,6 +302,10 @@ export const NEWER_FEATURES = {
   manageFirewalls: 25,
   // The table `nodes_restarts`.
   announcedRestarts: 25,
+  // The table `workflows`. Release 0.3.0 ignores `restart` of a restore in place.
+  workflows: 25,
+  // The table `stack_revisions`.
+  stackSources: 25,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

@@ -1,16 +1,18 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, faultFrom } from '@incus/base/fault.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { listNetworkAcls } from '@incus/db/repositories/networks/network-acls.repository.js';
 import { holdersOfProject, type ProjectUser, projectUsers, projectVolumes } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { link } from '../access/caller.js';
+import { daemonIn, DEFAULT_PROJECT, link } from '../access/caller.js';
 import { type Peers, PeersOf } from '../member/peers.js';
 import { peersNamedBy } from '../networks/rules/peer-subjects.js';
 import { StoreOf } from '../store.port.js';
-import { OwnApi } from './own-api.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import { ApplySteps } from '@incus/client/apply-steps.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
+import { OwnRequests } from '../http/own-requests.js';
 
 /** Users first, then what they used. */
 const ORDER = ['instances', 'profiles', 'images', 'networks', 'network-acls', 'network-address-sets', 'network-zones'];
@@ -22,7 +24,7 @@ const ANSWER_MS = 5_000;
 export class ProjectEmptying {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(OwnApi) private readonly api: OwnApi,
+    @Inject(OwnRequests) private readonly requests: OwnRequests,
     @PeersOf private readonly peers: Peers,
   ) {}
 
@@ -39,18 +41,26 @@ export class ProjectEmptying {
       await this.step(project.name, path, async () => {
         if (user[0] === 'instances') await this.release(path, link(project.name, ...user, 'state'));
         if (user[0] === 'networks') await this.dropPeerRules(project.name);
-        if (user[0] === 'profiles' && user[1] === 'default') await this.api.ask('PUT', path, { config: {}, devices: {}, description: '' });
-        else await this.api.ask('DELETE', path);
+        if (user[0] === 'profiles' && user[1] === 'default') await this.send('PUT', path, { config: {}, devices: {}, description: '' });
+        else await this.send('DELETE', path);
       });
     }
     for (const { pool, name, member } of this.store.readNow((view) => projectVolumes(view, project))) {
       const path = withTarget(link(project.name, 'storage-pools', pool, 'volumes', 'custom', name), member);
-      await this.step(project.name, path, () => this.api.ask('DELETE', path));
+      await this.step(project.name, path, () => this.send('DELETE', path));
     }
     for (const { pool, name, location } of this.store.readNow((view) => listBuckets(view, { projectId: project.id }))) {
       const path = withTarget(link(project.name, 'storage-pools', pool, 'buckets', name), location);
-      await this.step(project.name, path, () => this.api.ask('DELETE', path));
+      await this.step(project.name, path, () => this.send('DELETE', path));
     }
+  }
+
+  private get client(): IncusClient {
+    return this.requests.clientOf(daemonIn(DEFAULT_PROJECT));
+  }
+
+  private send(method: string, path: string, body?: unknown): Promise<void> {
+    return new ApplySteps(this.client).send(method, path, { body });
   }
 
   /** They are asked, because one that stopped a moment ago still counts as reachable. */
@@ -71,22 +81,23 @@ export class ProjectEmptying {
     try {
       await work();
     } catch (cause) {
-      throw faultFrom(`Project "${project}" was deleted only in part. Run the command again to delete the rest. Failed at ${path}`, cause);
+      const state = `Project "${project}" was deleted only in part. Run the command again to delete the rest`;
+      throw new Fault('internal', `${state}. Failed at ${path}: ${messageOf(cause)}`, {}, { cause });
     }
   }
 
   /** A network cannot be deleted while an ACL names one of its peers, nor the ACL while the network uses it. */
   private async dropPeerRules(project: string): Promise<void> {
     const acls = this.store.readNow((view) => listNetworkAcls(view, project)).filter((acl) => peersNamedBy(acl).length > 0);
-    for (const { name } of acls) await this.api.ask('PUT', link(project, 'network-acls', name), { ingress: [], egress: [] });
+    for (const { name } of acls) await this.send('PUT', link(project, 'network-acls', name), { ingress: [], egress: [] });
   }
 
   /** Nothing about an instance keeps it from being deleted. */
   private async release(path: string, state: string): Promise<void> {
-    const instance = await this.api.ask<Instance>('GET', path);
-    if (instance.status !== 'Stopped') await this.api.ask('PUT', state, { action: 'stop', timeout: -1, force: true });
+    const { value: instance } = await this.client.get<Instance>(path);
+    if (instance.status !== 'Stopped') await this.send('PUT', state, { action: 'stop', timeout: -1, force: true });
     if (isTrue(instance.expanded_config?.['security.protection.delete']))
-      await this.api.ask('PATCH', path, { config: { 'security.protection.delete': 'false' } });
+      await this.send('PATCH', path, { config: { 'security.protection.delete': 'false' } });
   }
 }
 

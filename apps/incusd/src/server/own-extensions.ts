@@ -101,4 +101,8 @@ export const OWN: readonly string[] = [
   'x_manage_firewalls',
   // `/1.0/cluster/x-shutdown`, `x-mark-off` of members, and the key `cluster.cold_start_wait`.
   'x_cluster_shutdown',
+  // `source` and `revision` of `/1.0/x-apply`, the revisions of stacks, and the keys `apply.*`.
+  'x_stack_sources',
+  // `restart` of a restore in place.
+  'x_backup_restore_restart',
 ];

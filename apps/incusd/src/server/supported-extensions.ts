@@ -13,6 +13,8 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('storageBuckets', OF_BUCKETS),
     ...unless('wholeChanges', OF_WHOLE_CHANGES),
     ...unless('manageFirewalls', ['x_manage_firewalls']),
+    ...unless('stackSources', ['x_stack_sources']),
+    ...unless('workflows', ['x_backup_restore_restart']),
     ...unless('stacks', ['x_stacks']),
     ...unless('protectionSetup', ['x_protection_setup']),
     ...unless('backupSets', ['x_backup_sets']),

@@ -1,27 +1,25 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid, notFound } from '@incus/base/fault.js';
+import { invalid } from '@incus/base/fault.js';
 import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
-import { applyTitle } from '@incus/api/server/apply.js';
-import { STACK_SET_PREFIX, type StackPost } from '@incus/api/server/stack.js';
+import { type ApplyObject, applyTitle } from '@incus/api/server/apply.js';
+import type { StackPost } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../access/caller.js';
 import type { Operation } from '../operations/operation.js';
 import { StoreOf } from '../store.port.js';
-import { markPrefix, objectUrl } from '../apply/core/object-names.js';
-import { demandRequest, mayRequest } from '../apply/core/request-rights.js';
-import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
-import { startSteps, stopStep } from '../apply/kinds/instance-steps.js';
-import { Applier } from '../apply/applier.js';
-import type { HeldSet } from '../apply/run/set-locks.js';
-import { type Run, SetRuns } from '../apply/run/set-runs.js';
+import { objectUrl } from '../apply/core/object-names.js';
+import { demandRequest } from '../apply/core/request-rights.js';
+import { type Run, StackOperations } from '../apply/run/stack-operations.js';
 import { stateOf } from '../apply/updates/checkpoint-requests.js';
 import { StackMoves } from './stack-moves.js';
 import type { Service } from '../apply/updates/stack-services.js';
-import { StackUpdates } from '../apply/updates/stack-updates.js';
-import { StackRollback } from '../apply/updates/stack-rollback.js';
 import { servicesIn } from '../apply/updates/checkpoint-objects.js';
 import { unkeptPaths } from '../instances/oci/image-volumes.js';
+import { ApplyWorkflow } from '../apply/apply-workflow.js';
+import { objectsOfStack, requireSameStack, type StackRef, stackRefOf } from './stack-ref.js';
+import { StackPower } from './stack-power.js';
+import { RollbackWorkflow } from './rollback-workflow.js';
 
 /** The description of each operation, and the request below a service that the caller must be allowed. */
 const ACTIONS = {
@@ -37,85 +35,61 @@ const ACTIONS = {
 export class StackActions {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(SetRuns) private readonly runs: SetRuns,
-    @Inject(Applier) private readonly applier: Applier,
-    @Inject(StackUpdates) private readonly updates: StackUpdates,
-    @Inject(StackRollback) private readonly rollbacks: StackRollback,
+    @Inject(StackOperations) private readonly runs: StackOperations,
+    @Inject(ApplyWorkflow) private readonly applying: ApplyWorkflow,
+    @Inject(StackPower) private readonly power: StackPower,
+    @Inject(RollbackWorkflow) private readonly rollbacks: RollbackWorkflow,
     @Inject(StackMoves) private readonly moves: StackMoves,
   ) {}
 
   /** @throws Fault `not-found`, `forbidden` */
-  async begin(caller: Caller, name: string, { action, member = '' }: StackPost): Promise<Operation> {
+  async begin(caller: Caller, name: string, { action, member = '', id = 0, snapshot = '' }: StackPost): Promise<Operation> {
     if (member !== '' && action !== 'move') throw invalid(`The action ${quote(action)} takes no member`);
+    if (snapshot !== '' && action !== 'rollback') throw invalid(`The action ${quote(action)} takes no snapshot`);
     const [description, method, ...below] = ACTIONS[action];
-    const instances = (await this.objects(caller, name)).filter(({ kind }) => kind === 'instance');
-    if (instances.length === 0) throw invalid(`Stack ${quote(name)} is down. Apply its file again`);
+    const instances = (await this.store.read((view) => objectsOfStack(view, caller, name))).filter(({ kind }) => kind === 'instance');
+    if (instances.length === 0) throw invalid(`Stack ${quote(name)} is down. Apply its file again, or run "incus stack up"`);
     for (const one of instances) this.store.readNow((view) => demandRequest(view, caller, method, objectUrl(one, ...below)));
-    return this.locked(caller, name, description, (run, held) =>
-      action === 'move' ? this.moves.move(run, held, servicesIn(this.store, held), member) : this[action](run, held),
-    );
+    const stack = this.store.readNow((view) => stackRefOf(view, caller.project, name, { id, snapshot }));
+    return this.runs.begin(caller, { description }, (run) => {
+      if (action === 'move') return this.moves.run(run, stack, member);
+      if (action === 'rollback') return this.rollbacks.run(run, stack);
+      return action === 'update' ? this.update(run, stack) : this.power[action](run, stack);
+    });
   }
 
   /** @throws Fault `not-found`, `forbidden` */
-  async beginDown(caller: Caller, name: string, withVolumes: boolean): Promise<Operation> {
-    const doomed = (await this.objects(caller, name)).filter(({ kind }) => withVolumes || kind !== 'volume');
-    if (doomed.length === 0) throw invalid(`Stack ${quote(name)} is down already. Its volumes go with --volumes`);
+  async beginDown(caller: Caller, name: string, withVolumes: boolean, id: number): Promise<Operation> {
+    const doomed = (await this.store.read((view) => objectsOfStack(view, caller, name))).filter(
+      ({ kind }) => withVolumes || kind !== 'volume',
+    );
+    if (doomed.length === 0 && !withVolumes) throw invalid(`Stack ${quote(name)} is down already. Its volumes and files go with --volumes`);
     for (const one of doomed) this.store.readNow((view) => demandRequest(view, caller, 'DELETE', objectUrl(one)));
-    return this.locked(caller, name, 'Taking down stack', async (run, held) => {
-      if (!withVolumes) servicesIn(this.store, held).forEach(requireDataOnVolumes);
-      const post = { set: held.record.name, prune: true, merge: true, objects: [], discard: doomed.map(applyTitle) };
-      await this.applier.apply(run, held, post, { keepsVolumes: !withVolumes });
-      await this.updates.close(run, held, { isOutdated: true });
-    });
-  }
-
-  private locked(caller: Caller, name: string, description: string, work: (run: Run, held: HeldSet) => Promise<void>): Operation {
-    return this.runs.begin(caller, { description }, (run) =>
-      this.runs.locked(run, STACK_SET_PREFIX + name, async (held) => {
-        await this.updates.clearAway(run, held);
-        await work(run, held);
+    const stack = this.store.readNow((view) => stackRefOf(view, caller.project, name, { id, snapshot: '' }));
+    return this.runs.begin(caller, { description: 'Taking down stack' }, (run) =>
+      this.applying.run(run, stack.set, async (held) => {
+        requireSameStack(stack, held);
+        if (!withVolumes) servicesIn(this.store, held).forEach(requireDataOnVolumes);
+        const post = { set: stack.set, prune: true, merge: true, objects: [], discard: doomed.map(applyTitle) };
+        return { post, facts: { keepsVolumes: !withVolumes }, goesDown: true };
       }),
     );
   }
 
-  /** Run-once services run again, as with Compose. */
-  private async start(run: Run, held: HeldSet): Promise<void> {
-    for (const { object } of servicesIn(this.store, held)) for (const step of startSteps(object)) await run.steps.take(step);
-  }
-
-  private async stop(run: Run, held: HeldSet): Promise<void> {
-    for (const { object, instance } of servicesIn(this.store, held).toReversed()) await run.steps.take(stopStep(object, instance));
-  }
-
-  /** A service that is stopped gets its new image, and stays stopped. */
-  private async update(run: Run, held: HeldSet): Promise<void> {
-    const objects = await Promise.all(
-      servicesIn(this.store, held).map(async ({ object, instance }) => {
-        if (object.source === null) run.note(`The image of ${object.name} came from no registry, so it is not updated`);
-        const isStopped =
-          object.state !== 'once' && !isBetweenRestarts(instance.config) && (await stateOf(run, object)).status === 'Stopped';
-        return { ...object, pull: 'always', state: isStopped ? 'stopped' : object.state } as const;
-      }),
-    );
-    await this.applier.update(run, held, objects);
-  }
-
-  private async rollback(run: Run, held: HeldSet): Promise<void> {
-    const { open, last } = held.record.checkpoints;
-    const checkpoint = open ?? last;
-    if (checkpoint === undefined)
-      throw invalid('The stack has no update to roll back, or its project allowed no snapshots. To change it, apply the earlier file');
-    run.note(await this.rollbacks.run(run, held, checkpoint, { savesRoots: true }));
-  }
-
-  /** All, also those that the caller does not see. @throws Fault `not-found` if it sees none */
-  private objects(caller: Caller, name: string): Promise<SetObject[]> {
-    return this.store.read((view) => {
-      const objects = objectsOfSets(view, markPrefix(caller.project, STACK_SET_PREFIX + name));
-      if (!objects.some((one) => mayRequest(view, caller, 'GET', one))) throw notFound(`Stack ${quote(name)} not found`);
-      return objects;
+  private update(run: Run, stack: StackRef): Promise<void> {
+    return this.applying.run(run, stack.set, async (held) => {
+      requireSameStack(stack, held);
+      const objects = await Promise.all(servicesIn(this.store, held).map((service) => withNewestImage(run, service)));
+      return { post: { set: stack.set, objects, prune: false, merge: true, discard: [] }, facts: { isPartial: true } };
     });
   }
+}
+
+/** A service that is stopped gets its new image, and stays stopped. */
+async function withNewestImage(run: Run, { object, instance }: Service): Promise<ApplyObject> {
+  if (object.source === null) run.note(`The image of ${object.name} came from no registry, so it is not updated`);
+  const isStopped = object.state !== 'once' && !isBetweenRestarts(instance.config) && (await stateOf(run, object)).status === 'Stopped';
+  return { ...object, pull: 'always', state: isStopped ? 'stopped' : object.state };
 }
 
 /** A stack of release 0.2.0 has the `VOLUME`s of its images on its root disks. @throws Fault `invalid` */

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid, messageOf } from '@incus/base/fault.js';
+import { EVERYDAY, Fault, invalid, messageOf, notFound } from '@incus/base/fault.js';
 import { pinOf } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { planReplication, volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
@@ -14,64 +14,142 @@ import { hostShutdownMs } from '../instances/lifecycle/power-actions.js';
 import { checkTarget } from '../member/member-targets.js';
 import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
 import { StoreOf } from '../store.port.js';
-import type { Run } from '../apply/run/set-runs.js';
-import { stateOf } from '../apply/updates/checkpoint-requests.js';
-import type { Service } from '../apply/updates/stack-services.js';
+import type { Run } from '../apply/run/stack-operations.js';
 import { presentIdentity } from '../access/commit-rights.js';
-import { objectUrl } from '../apply/core/object-names.js';
 import { demandRequest } from '../apply/core/request-rights.js';
-import type { HeldSet } from '../apply/run/set-locks.js';
+import type { HeldSet } from '../apply/run/held-set.js';
+import { link } from '../access/caller.js';
+import { clock } from '../clock.js';
+import { type SetWorkflowKind, SetWorkflows } from '../apply/run/set-workflows.js';
+import { isRecent, servicesIn } from '../apply/updates/checkpoint-objects.js';
+import { StackUpdates } from '../apply/updates/stack-updates.js';
+import { portObstacles } from '../instances/placement/taken-ports.js';
+import { type Peers, PeersOf } from '../member/peers.js';
+import { requireSameStack, type StackRef } from './stack-ref.js';
+
+interface MoveState {
+  /** IDs of instances and members, in the order of the moves. */
+  readonly moves?: readonly { readonly instance: number; readonly from: number; readonly to: number }[];
+  /** So many of them have begun. */
+  readonly begun?: number;
+  readonly lastBeganAt?: string;
+  readonly isReturning?: boolean;
+}
+
+interface MoveRequest {
+  readonly stack: StackRef;
+  readonly member: string;
+}
+
+const ADVICE = 'If "incus stack show" still lists its services on several members after a minute, run "incus stack move"';
 
 /** Moves the services of a stack with the steps of an evacuation, which may separate them until the last has moved. */
 @Injectable()
 export class StackMoves {
+  readonly kind: SetWorkflowKind<MoveState, MoveRequest>;
+
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PlanRunner) private readonly runner: PlanRunner,
-  ) {}
+    @Inject(SetWorkflows) private readonly workflows: SetWorkflows,
+    @Inject(StackUpdates) private readonly updates: StackUpdates,
+    @PeersOf private readonly peers: Peers,
+  ) {
+    this.kind = workflows.define<MoveState, MoveRequest>('stack-move', ADVICE, [
+      {
+        name: 'plan',
+        isPreparation: true,
+        do: (run, held, request) => this.plan(run, held, request),
+      },
+      {
+        name: 'move',
+        do: (run, held) => this.moveAll(run, held),
+        undo: (run, held) => this.moveBack(run, held),
+        recover: (run, held) => this.reunite(run, held),
+      },
+    ]);
+  }
 
-  /** If one service fails to move, the others go back. A further run finishes an interrupted one. */
-  async move(run: Run, held: HeldSet, services: readonly Service[], member: string): Promise<void> {
+  run(run: Run, stack: StackRef, member: string): Promise<void> {
+    return this.workflows.run(this.kind, run, stack.set, { stack, member });
+  }
+
+  private async plan(run: Run, held: HeldSet<MoveState>, { stack, member }: MoveRequest): Promise<void> {
+    requireSameStack(stack, held);
     if (!this.thisMember.isClustered) throw invalid("This server isn't part of a cluster");
     if (member === '' || member.startsWith('@')) throw invalid('Name the cluster member that gets the stack');
-    const leaving = services.filter(({ instance }) => instance.location !== member);
+    await this.updates.clearAway(run, held);
+    await held.holdMembers();
+    const leaving = servicesIn(this.store, held).filter(({ instance }) => instance.location !== member);
     if (leaving.length === 0) throw invalid(`The stack is on ${quote(member)} already`);
-    await this.store.read((view) => {
+    const to = await this.store.read((view) => {
       checkTarget(view, run.caller, member);
       for (const { instance } of leaving) requireMovable(view, instance, member);
+      return getNode(view, member).id;
     });
-    const begun: Service[] = [];
+    await held.workflow.save({ moves: leaving.map(({ instance }) => ({ instance: instance.id, from: instance.nodeId, to })) });
+  }
+
+  private async moveAll(run: Run, held: HeldSet<MoveState>): Promise<void> {
+    const { moves = [], begun = 0 } = held.workflow.state;
     try {
-      for (const service of leaving) {
+      for (const [index, { instance: id, from, to }] of moves.entries()) {
         run.caller.signal.throwIfAborted();
-        held.check();
+        const instance = await this.findOn(id, [from, to]);
+        if (instance === undefined) continue;
         const caller = { ...run.caller, identity: presentIdentity(run.caller) };
-        this.store.readNow((view) => demandRequest(view, caller, 'POST', objectUrl(service.object)));
-        run.progress(`Moving ${service.instance.name}`);
-        begun.unshift(service);
-        await this.moveOne(run, service, member);
+        this.store.readNow((view) => demandRequest(view, caller, 'POST', link(instance.project, 'instances', instance.name)));
+        run.progress(`Moving ${instance.name}`);
+        await held.workflow.save({ begun: Math.max(begun, index + 1), lastBeganAt: clock.timestamp() });
+        await this.moveOne(run, instance, to);
       }
-    } catch (error) {
-      const failures: string[] = [];
-      for (const one of begun)
-        await this.moveOne(run, one, one.instance.location).catch((cause: unknown) =>
-          failures.push(`${one.instance.name}: ${messageOf(cause)}`),
-        );
-      const outcome = failures.length === 0 ? 'The stack is where it was' : `These did not move back: ${failures.join('; ')}`;
-      throw new Error(`Failed to move the stack: ${messageOf(error)}. ${outcome}`, { cause: error });
+    } catch (cause) {
+      throw new Fault('internal', `Failed to move the stack: ${messageOf(cause)}`, EVERYDAY, { cause });
     }
   }
 
-  private async moveOne(run: Run, { instance, object }: Service, to: string): Promise<void> {
+  private async moveBack(run: Run, held: HeldSet<MoveState>): Promise<string> {
+    await held.workflow.save({ isReturning: true });
+    const { moves = [], begun = 0 } = held.workflow.state;
+    const failures: string[] = [];
+    for (const { instance: id, from, to } of moves.slice(0, begun).toReversed()) {
+      held.workflow.check();
+      const instance = await this.findOn(id, [from, to]);
+      if (instance !== undefined)
+        await this.moveOne(run, instance, from).catch((cause: unknown) => failures.push(`${instance.name}: ${messageOf(cause)}`));
+    }
+    if (failures.length > 0) throw new Fault('internal', `These did not move back: ${failures.join('; ')}`, EVERYDAY);
+    return 'The stack is where it was';
+  }
+
+  /** It keeps its direction, because a different member may still be moving one service. */
+  private async reunite(run: Run, held: HeldSet<MoveState>): Promise<unknown> {
+    const { state, isLastAttempt } = held.workflow;
+    const isWhole = new Set(servicesIn(this.store, held).map(({ instance }) => instance.nodeId)).size <= 1;
+    if (isWhole && !isRecent(state.lastBeganAt)) return undefined;
+    return state.isReturning || isLastAttempt ? this.moveBack(run, held) : this.moveAll(run, held);
+  }
+
+  /** @returns Undefined if it was deleted, or a failover or a user has taken it to a third member. */
+  private async findOn(id: number, members: readonly number[]): Promise<InstanceRecord | undefined> {
+    const instance = await this.store.read((view) => findInstanceById(view, id));
+    return instance !== undefined && members.includes(instance.nodeId) ? instance : undefined;
+  }
+
+  private async moveOne(run: Run, instance: InstanceRecord, nodeId: number): Promise<void> {
+    const node = this.peers.find(nodeId);
+    if (node === undefined) throw notFound('The cluster member was removed');
+    const to = node.name;
+    if (!this.peers.isReachable(node)) throw new Fault('unavailable', `Cluster member ${quote(to)} cannot be reached`);
     // Members take such steps for administrators only. The rights of others are checked before each move.
     const caller = isUnlimited(run.caller) ? run.caller : undefined;
     const take = (step: EvacuationStep): Promise<void> => this.runner.carryOut(caller, instance.id, step, new AbortController().signal);
     if (this.store.readNow((view) => planReplication(view, instance, isSharedPool)).volumes.length > 0)
       return take({ kind: 'move', to, isRefresh: true });
-    // A root disk on shared storage is not copied.
-    const runs = (await stateOf(run, object)).status !== 'Stopped';
-    if (runs) await take({ kind: 'stop', graceMs: hostShutdownMs(instance) });
+    // A root disk on shared storage is not copied. The stop for its move leaves the last power state as it is.
+    const runs = instance.config['volatile.last_state.power'] === 'RUNNING';
+    if (instance.nodeId !== nodeId) await take({ kind: 'stop', graceMs: hostShutdownMs(instance) });
     try {
       await take({ kind: 'move', to });
     } finally {
@@ -87,5 +165,7 @@ function requireMovable(view: View, instance: InstanceRecord, member: string): v
     pin === undefined
       ? volumeObstacle(view, planReplication(view, instance, isSharedPool), getNode(view, member).id)
       : `It uses ${pin} of its host`;
+  const taken = portObstacles(view, instance).get(member);
+  if (taken !== undefined) throw invalid(`Nothing was changed. Instance ${quote(instance.name)} cannot move: ${member} ${taken}`);
   if (obstacle !== undefined) throw invalid(`Nothing was changed. Instance ${quote(instance.name)} cannot move: ${obstacle}`);
 }

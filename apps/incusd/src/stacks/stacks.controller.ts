@@ -1,19 +1,22 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
 import type { StackPost } from '@incus/api/server/stack.js';
 import { StackPostSchema } from '@incus/api/server/stack.schema.js';
-import { isTrue } from '@incus/api/values/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { invalid } from '@incus/base/fault.js';
 import { type Caller, link } from '../access/caller.js';
 import { listReply } from '../http/list.js';
 import { accepted, type Reply, sync } from '../http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
 import { StackActions } from './stack-actions.js';
 import { StacksService } from './stacks.service.js';
+import { StackSources } from './stack-sources.js';
 
 @Controller('1.0')
 export class StacksController {
   constructor(
     @Inject(StacksService) private readonly stacks: StacksService,
     @Inject(StackActions) private readonly actions: StackActions,
+    @Inject(StackSources) private readonly sources: StackSources,
   ) {}
 
   @Get('x-stacks')
@@ -26,6 +29,11 @@ export class StacksController {
     return sync(await this.stacks.get(caller, name));
   }
 
+  @Get('x-stacks/:name/revisions/:revision')
+  async source(@CallerOf caller: Caller, @PathName('name') name: string, @PathName('revision') revision: string): Promise<Reply> {
+    return sync(await this.sources.get(caller, name, revision));
+  }
+
   @Post('x-stacks/:name')
   async act(@CallerOf caller: Caller, @PathName('name') name: string, @Json(StackPostSchema) post: StackPost): Promise<Reply> {
     return accepted(await this.actions.begin(caller, name, post));
@@ -33,7 +41,9 @@ export class StacksController {
 
   @Delete('x-stacks/:name')
   async down(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {
-    return accepted(await this.actions.beginDown(caller, name, isTrue(query.get('volumes'))));
+    const id = query.get('stack-id') ?? '0';
+    if (!/^\d{1,15}$/.test(id)) throw invalid(`Invalid stack-id ${quote(id)}: it must be a number`);
+    return accepted(await this.actions.beginDown(caller, name, isTrue(query.get('volumes')), Number(id)));
   }
 
   @Get('x-stack-layouts/:name')

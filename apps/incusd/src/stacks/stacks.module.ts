@@ -3,13 +3,15 @@ import { ApplyModule } from '../apply/apply.module.js';
 import { EvacuationModule } from '../evacuation/evacuation.module.js';
 import { StackActions } from './stack-actions.js';
 import { StackMoves } from './stack-moves.js';
-import { StackRecovery } from './stack-recovery.js';
 import { StacksController } from './stacks.controller.js';
 import { StacksService } from './stacks.service.js';
+import { StackPower } from './stack-power.js';
+import { RollbackWorkflow } from './rollback-workflow.js';
+import { StackSources } from './stack-sources.js';
 
 @Module({
   imports: [ApplyModule, EvacuationModule],
   controllers: [StacksController],
-  providers: [StackActions, StackMoves, StackRecovery, StacksService],
+  providers: [StackActions, StackMoves, StackPower, RollbackWorkflow, StackSources, StacksService],
 })
 export class StacksModule {}

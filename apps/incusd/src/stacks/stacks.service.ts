@@ -6,22 +6,27 @@ import { isRestrictedProject, listed } from '@incus/api/projects/project-restric
 import { APPLY_KEYS, bareObject } from '@incus/api/server/apply.js';
 import { SERVICE_KEY, STACK_SET_PREFIX, type Stack, type StackLayout, type StackService } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { quote } from '@incus/api/values/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { type AppliedSetRecord, findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { SUBNETS_KEY } from '@incus/drivers/network/mesh/mesh-rules.js';
+import { findWorkflowOf } from '@incus/db/repositories/workflows/workflows.repository.js';
+import { isLegacyLock } from '@incus/db/repositories/workflows/legacy-locks.js';
+import { listSetsWithFiles, listStackRevisions } from '@incus/db/repositories/projects/stack-revisions.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Caller } from '../access/caller.js';
-import { Settings } from '../config/settings.js';
-import { asCaller } from '../http/own-requests.js';
+import { OwnRequests } from '../http/own-requests.js';
 import { devicesOfType } from '../instances/core/device-selectors.js';
 import { StoreOf } from '../store.port.js';
 import { collectionUrl, markPrefix, objectUrl } from '../apply/core/object-names.js';
 import { mayRequest } from '../apply/core/request-rights.js';
 import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
-import { SetLocks } from '../apply/run/set-locks.js';
 import { type Service, servicesOf } from '../apply/updates/stack-services.js';
 import { isPlainService } from '../apply/core/stack-layout.js';
+import { ObjectHolds } from '../workflows/object-holds.js';
+import { mayHandleFiles } from '../apply/core/file-rights.js';
+import { rollbackPointOf, stackIdOf } from './stack-ref.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 
@@ -33,8 +38,8 @@ const STATE_MS = 5_000;
 export class StacksService {
   constructor(
     @StoreOf private readonly store: Store,
-    @Settings private readonly settings: Settings,
-    @Inject(SetLocks) private readonly locks: SetLocks,
+    @Inject(OwnRequests) private readonly requests: OwnRequests,
+    @Inject(ObjectHolds) private readonly holds: ObjectHolds,
   ) {}
 
   async list(caller: Caller): Promise<Stack[]> {
@@ -57,7 +62,8 @@ export class StacksService {
       const isPlain = services.some(({ instance }) => isPlainService(instance));
       const plain = `the stack uses the network of the default profile. To change that, run "incus stack down ${name}", which keeps its volumes`;
       const reason = services.length === 0 ? whyNoNetworks(view, caller) : isPlain ? whyNoNetworks(view, caller) || plain : '';
-      return { own_networks: reason === '', reason };
+      const objects = objectsOfSets(view, markPrefix(caller.project, STACK_SET_PREFIX + name), KINDS);
+      return { own_networks: reason === '', reason, exists: objects.some((one) => mayRequest(view, caller, 'GET', one)) };
     });
   }
 
@@ -68,17 +74,21 @@ export class StacksService {
       [bareObject('project', one.project), one].every((object) => mayRequest(view, caller, 'GET', object));
     for (const one of await this.store.read((view) => objectsOfSets(view, prefix, KINDS).filter((object) => isShown(view, object))))
       sets.set(one.set, [...(sets.get(one.set) ?? []), one]);
-    return asCaller(this.settings.paths.socket, caller, async (client) => {
-      const states: States = async ({ object }) => {
-        const [answer] = await Promise.allSettled([
-          client.get<InstanceState>(objectUrl(object, 'state'), { signal: AbortSignal.timeout(STATE_MS) }),
-        ]);
-        return answer.status === 'fulfilled' ? answer.value.value : undefined;
-      };
-      const stacks: Stack[] = [];
-      for (const [set, objects] of [...sets].sort(([a], [b]) => (a < b ? -1 : 1))) stacks.push(await this.stackOf(set, objects, states));
-      return stacks;
-    });
+    for (const qualified of this.store.readNow(listSetsWithFiles)) {
+      const [project = '', set = ''] = qualified.split('/');
+      if (sets.has(qualified) || !markPrefix(project, set).startsWith(prefix)) continue;
+      if (this.store.readNow((view) => mayHandleFiles(view, { ...caller, project }, set))) sets.set(qualified, []);
+    }
+    const client = this.requests.clientOf(caller);
+    const states: States = async ({ object }) => {
+      const [answer] = await Promise.allSettled([
+        client.get<InstanceState>(objectUrl(object, 'state'), { signal: AbortSignal.timeout(STATE_MS) }),
+      ]);
+      return answer.status === 'fulfilled' ? answer.value.value : undefined;
+    };
+    const stacks: Stack[] = [];
+    for (const [set, objects] of [...sets].sort(([a], [b]) => (a < b ? -1 : 1))) stacks.push(await this.stackOf(set, objects, states));
+    return stacks;
   }
 
   private async stackOf(qualified: string, objects: readonly SetObject[], states: States): Promise<Stack> {
@@ -89,24 +99,25 @@ export class StacksService {
     const own = this.store.readNow((view) => servicesOf(view, project, set, record?.written ?? {}));
     const shown = own.filter(({ object }) => namesOf('instance').includes(object.name));
     const services = await Promise.all(shown.map(async (one) => serviceOf(one, await states(one))));
-    const { open, last } = record?.checkpoints ?? {};
-    const checkpoint = open?.phase === 'taken' ? open : last;
+    const checkpoint = record && rollbackPointOf(record.checkpoints);
     return {
-      ...{
-        id: record?.id ?? 0,
-        name: set.slice(STACK_SET_PREFIX.length),
-        project,
-        status: await this.statusOf(record, services),
-        services,
-      },
-      ...{ volumes: namesOf('volume'), networks: namesOf('network') },
+      id: stackIdOf(record),
+      name: set.slice(STACK_SET_PREFIX.length),
+      project,
+      status: await this.statusOf(record, services),
+      services,
+      volumes: namesOf('volume'),
+      networks: namesOf('network'),
+      revisions: this.store.readNow((view) => listStackRevisions(view, record?.id ?? 0)),
       checkpoint:
         checkpoint === undefined ? null : { snapshot: checkpoint.snapshot, created_at: checkpoint.createdAt, added: checkpoint.added },
     };
   }
 
   private async statusOf(record: AppliedSetRecord | undefined, services: readonly StackService[]): Promise<Stack['status']> {
-    if (record !== undefined && (await this.locks.isHeld(record))) return 'Changing';
+    const workflow = record && this.store.readNow((view) => findWorkflowOf(view, { type: 'set', id: record.id }));
+    if (workflow !== undefined && (await this.holds.isActive(workflow))) return 'Changing';
+    if (workflow !== undefined && !isLegacyLock(workflow)) return 'Interrupted';
     if (record?.checkpoints.open !== undefined) return 'Interrupted';
     if (services.length === 0) return 'Down';
     if (services.every(({ status }) => status === 'Stopped' || status === 'Completed')) return 'Stopped';
@@ -132,6 +143,7 @@ const endOf = (config: ConfigMap, exit: string): string =>
 
 /** @returns Empty if a new stack gets networks of its own. */
 function whyNoNetworks(view: View, caller: Caller): string {
+  if (isTrue(readServerConfig(view)['apply.plain_names'])) return 'the server has apply.plain_names. An administrator can unset it';
   const { project } = caller;
   const [{ config }, network] = [getProject(view, project), { ...bareObject('network', ''), project }];
   const isGranted = effectiveProject(view, project, 'networks') === project && listed(config, SUBNETS_KEY).length > 0;

@@ -99,11 +99,48 @@ describe('a stack', () => {
     await slice.ok('PATCH', DATA, { config: { 'snapshots.schedule': '@daily' } });
     const devices = { data: { ...(await instance('db')).devices['data'], 'limits.read': '1MB' }, spare: { type: 'none' } };
     expect((await slice.ask('PATCH', '/1.0/instances/db', { config: { 'user.owner': 'ann' }, devices })).error).toBe('');
-    expect((await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', shop('100'))).changes).toEqual([]);
+    const { changes, notes } = await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', shop('100'));
+    expect([changes, notes.map(({ message }) => message.split(': ')[1])]).toEqual([
+      [],
+      ['config.snapshots.schedule', 'config.user.owner, devices.data.limits.read, devices.spare'],
+    ]);
     expect(await apply(shop('200'))).toBe('');
     expect(await instance('db')).toMatchObject({ config: { 'user.owner': 'ann' }, devices });
     expect(Object.keys((await instance('web')).config).filter((key) => key.startsWith('user.only'))).toEqual(['user.only-200']);
     expect(await slice.ok('GET', DATA)).toMatchObject({ config: { 'snapshots.schedule': '@daily' } });
+  });
+
+  test('gets its schedules back after it was down, unless its volumes were deleted', async () => {
+    await slice.ask('PATCH', '/1.0/instances/db', { config: { 'snapshots.schedule': '@daily' } });
+    const schedules: unknown[] = [];
+    for (const query of ['', '', '?volumes=true']) {
+      expect([await slice.outcome(await slice.ask('DELETE', STACK + query)), await apply(shop('100'))]).toEqual(['', '']);
+      schedules.push((await instance('db')).config['snapshots.schedule']);
+    }
+    expect(schedules).toEqual(['@daily', '@daily', undefined]);
+  });
+
+  test('has the files of the version that runs, and refuses an edit of older ones', async () => {
+    const withFiles = (release: string) => ({ ...shop(release), source: { compose: [{ name: 'compose.yaml', text: release }] } });
+    expect([await apply(withFiles('100')), await apply(withFiles('100')), await apply(withFiles('200')), await act('rollback')]).toEqual([
+      '',
+      '',
+      '',
+      '',
+    ]);
+    expect((await show()).revisions).toMatchObject([{ revision: 3, restores: 1 }, { revision: 2 }, { revision: 1 }]);
+    expect(await slice.ok('GET', `${STACK}/revisions/3`)).toMatchObject(withFiles('100').source);
+    expect(await apply({ ...withFiles('300'), revision: 2 })).toContain('has changed since you read revision 2');
+    expect(await apply(shop('100', service('extra', {})))).toBe('');
+    expect((await show()).revisions?.[0]).toMatchObject({ revision: 4, has_source: false });
+  });
+
+  test('is not the one that an action on its predecessor means', async () => {
+    const { id } = await show();
+    expect([await slice.outcome(await slice.ask('DELETE', `${STACK}?volumes=true`)), await apply(shop('100'))]).toEqual(['', '']);
+    expect(await slice.outcome(await slice.ask('POST', STACK, { action: 'stop', id }))).toContain('deleted or replaced');
+    expect(await slice.outcome(await slice.ask('DELETE', `${STACK}?volumes=true&stack-id=${id}`))).toContain('deleted or replaced');
+    expect((await show()).status).toBe('Running');
   });
 
   test('comes back whole when a service fails after an update, and keeps the damaged data as a snapshot', async () => {
@@ -366,12 +403,33 @@ test('a service gives up its port before the service that takes it starts, and g
   expect([atStart, (await instance('proxy')).devices]).toEqual([{}, devices]);
 });
 
+test('the files of a stack without volumes outlive it, and are hidden from a viewer', async () => {
+  const source = { compose: [{ name: 'compose.yaml', text: 'password' }] };
+  expect(await apply({ set: 'compose.shop', objects: [service('web', {})], source })).toBe('');
+  await slice.listen();
+  const viewer = await slice.client('viewer');
+  const { certificate, fingerprint } = viewer.certificate;
+  await slice.ok('POST', '/1.0/certificates', {
+    name: 'viewer',
+    type: 'client',
+    certificate: certificate.replace(/-----.*-----|\n/g, ''),
+    restricted: true,
+  });
+  await slice.ok('POST', '/1.0/x-auth/groups', {
+    name: 'viewers',
+    members: [`tls/${fingerprint}`],
+    roles: [{ role: 'viewer', type: 'project', name: 'default' }],
+  });
+  expect((await slice.askTls(viewer, 'GET', STACK)).metadata).toMatchObject({ revisions: [{ revision: 1 }] });
+  expect((await slice.askTls(viewer, 'GET', `${STACK}/revisions/1`)).status).toBe(403);
+  expect([await slice.outcome(await slice.ask('DELETE', STACK)), (await show()).status]).toEqual(['', 'Down']);
+  expect(await slice.ok('GET', `${STACK}/revisions/1`)).toMatchObject(source);
+  expect(await slice.outcome(await slice.ask('DELETE', `${STACK}?volumes=true`))).toBe('');
+  expect(slice.store.readNow((view) => view.all('SELECT * FROM stack_revisions'))).toEqual([]);
+});
+
 test('a client of 0.2.0 does not start the services of a newer stack a second time', async () => {
   const post = (name: string, config: object) => ({ set: 'compose.shop', objects: [service(name, { config: { ...config } })] });
   expect(await apply(post('shop-db', { 'user.compose.service': 'db' }))).toBe('');
   expect((await slice.ask('POST', '/1.0/x-plans/apply', post('db', {}))).error).toContain('Upgrade yours');
-});
-
-test('a request that claims to be of a run gets nothing, also on the socket', async () => {
-  expect((await slice.ask('GET', '/1.0/instances', undefined, { 'x-incus-own-request': 'guess' })).status).toBe(403);
 });

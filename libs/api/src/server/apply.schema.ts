@@ -14,8 +14,10 @@ import {
   structOrNull,
   text,
   texts,
+  uint32,
 } from '../values/go-json.schema.js';
 import { APPLY_CONDITIONS, APPLY_KINDS, type ApplyObject, type ApplyPost, type ApplyRunPost } from './apply.js';
+import { stackSourceOrNull } from './stack-source.schema.js';
 
 const rules = list(onlyFields(Object.keys(ruleFields), struct<NetworkAclRule>(ruleFields)));
 
@@ -62,9 +64,16 @@ const postFields = {
   set: text,
   prune: flag,
   merge: flag,
+  merge_is_default: flag,
   objects: list(onlyFields(Object.keys(objectFields), struct<ApplyObject>(objectFields))),
 };
 
 export const ApplyPostSchema = struct<ApplyPost>({ ...postFields, prepares: flag });
 
-export const ApplyRunPostSchema = struct<ApplyRunPost>({ ...postFields, discard: texts });
+export const ApplyRunPostSchema = struct<ApplyRunPost>({
+  ...postFields,
+  discard: texts,
+  source: stackSourceOrNull,
+  delete_sources: flag,
+  revision: uint32,
+});

@@ -2,6 +2,7 @@
 import type { InstanceSource } from '../instances/instance.js';
 import type { NetworkAclRule } from '../networks/network-acl.js';
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
+import type { StackSource } from './stack-source.js';
 
 export const APPLY_EXTENSION = 'x_apply';
 export const APPLY_OBJECTS_MAX = 5000;
@@ -102,6 +103,8 @@ export interface ApplyPost {
   readonly prepares?: boolean;
   /** Keys and devices that the set has not written stay. Otherwise what an object lacks is removed. */
   readonly merge?: boolean;
+  /** The user has not chosen `merge`, so the server's `apply.exact` overrides it. */
+  readonly merge_is_default?: boolean;
   readonly objects: readonly ApplyObject[];
 }
 
@@ -109,6 +112,12 @@ export interface ApplyPost {
 export interface ApplyRunPost extends Omit<ApplyPost, 'prepares'> {
   /** The objects whose data it may delete, each as {@link applyTitle} names it. */
   readonly discard: readonly string[];
+  /** The files of a stack, which the server stores as a revision. It needs the extension `x_stack_sources`. */
+  readonly source?: StackSource | null;
+  /** Deletes the files of all revisions. */
+  readonly delete_sources?: boolean;
+  /** The run fails unless this is still the newest revision. 0: any. */
+  readonly revision?: number;
 }
 
 /** The metadata of its operation, once that has ended. */

@@ -109,6 +109,9 @@ const KEYS = {
   'acme.provider.environment': global({ sensitive: true }),
   'acme.provider.resolvers': global(),
 
+  'apply.exact': global({ type: 'bool', default: 'false' }),
+  'apply.plain_names': global({ type: 'bool', default: 'false' }),
+
   'audit.retention': global({ default: '90d', check: duration }),
   'audit.webhook.secret': global({ sensitive: true, check: optional(webhookSecret) }),
   'audit.webhook.url': global({ sensitive: true, check: optional(webAddress) }),

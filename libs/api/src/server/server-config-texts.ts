@@ -17,6 +17,10 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'acme.provider.environment': 'Environment of lego, such as the credentials of the DNS provider: one `NAME=VALUE` on each line.',
   'acme.provider.resolvers': 'DNS servers, separated by commas, that lego asks during `DNS-01`.',
 
+  'apply.exact':
+    '[`incus apply`](../instances/apply.md) removes what was added by hand, except the keys that protect data. An upgrade straight from 0.2.0 sets it.',
+  'apply.plain_names':
+    'New [stacks](../instances/compose.md) name their instances as their services, and use the network of the default profile. An upgrade straight from 0.2.0 sets it.',
   'audit.retention': 'How long the [audit log](../access/identity.md#audit) keeps its records, such as `90d` or `1y`.',
 
   'audit.webhook.secret': 'Key that signs what is sent to `audit.webhook.url`: `whsec_` and 24 to 64 random bytes in Base64.',

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { struct, text } from '../values/go-json.schema.js';
+import { struct, text, uint32 } from '../values/go-json.schema.js';
 import { STACK_ACTIONS, type StackPost } from './stack.js';
 
-export const StackPostSchema = struct<StackPost>({ action: z.enum(STACK_ACTIONS), member: text });
+export const StackPostSchema = struct<StackPost>({ action: z.enum(STACK_ACTIONS), member: text, id: uint32, snapshot: text });

@@ -1,6 +1,7 @@
 /** `/1.0/x-stacks`: the services, volumes and networks of one Compose file. See `docs/instances/stacks.md`. */
 
 import type { DevicesMap } from '../values/config-map.js';
+import type { StackRevision } from './stack-source.js';
 
 export const STACKS_EXTENSION = 'x_stacks';
 /** A stack is the set of this prefix and its name. */
@@ -35,7 +36,7 @@ export interface Stack {
   readonly id: number;
   readonly name: string;
   readonly project: string;
-  /** `Interrupted`: an update has not ended. `Down`: only volumes are left. */
+  /** `Interrupted`: an update, a rollback or a move has not ended. `Down`: only volumes or stored files are left. */
   readonly status: 'Running' | 'Degraded' | 'Stopped' | 'Down' | 'Changing' | 'Interrupted';
   /** In the order in which they start. */
   readonly services: readonly StackService[];
@@ -44,15 +45,21 @@ export interface Stack {
   readonly networks: readonly string[];
   /** What `rollback` returns to. */
   readonly checkpoint: StackCheckpoint | null;
+  /** Of its files, the newest first. */
+  readonly revisions?: readonly StackRevision[];
 }
 
 export const STACK_ACTIONS = ['start', 'stop', 'update', 'rollback', 'move'] as const;
 
-/** `POST /1.0/x-stacks/NAME`. `DELETE` takes the stack down, and with `volumes=true` deletes its volumes too. */
+/** `POST /1.0/x-stacks/NAME`. `DELETE` takes the stack down, and with `volumes=true` deletes its volumes and files too. */
 export interface StackPost {
   readonly action: (typeof STACK_ACTIONS)[number];
   /** The cluster member, for `move`. */
   readonly member?: string;
+  /** The action fails if the name is that of a different stack by now. 0: any. `DELETE` takes it as `stack-id`. */
+  readonly id?: number;
+  /** `rollback` fails unless this is the snapshot of the checkpoint. Empty: the checkpoint at the time of the request. */
+  readonly snapshot?: string;
 }
 
 /** `GET /1.0/x-stack-layouts/NAME`: how the file of a stack is translated. */
@@ -61,6 +68,8 @@ export interface StackLayout {
   readonly own_networks: boolean;
   /** Why not, and the way out. */
   readonly reason: string;
+  /** The stack has services or volumes. */
+  readonly exists?: boolean;
 }
 
 /** At most 15 characters, since it names an interface. Projects that share their networks get different names. */

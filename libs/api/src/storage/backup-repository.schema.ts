@@ -23,6 +23,7 @@ export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestoreP
   devices: devicesMap,
   profiles: nullableTexts,
   in_place: flag,
+  restart: flag,
 });
 export const BackupRepositoryVerifyPostSchema = struct<BackupRepositoryVerifyPost>({ restore: flag, name: text, repair: flag });
 export const BackupRepositoryUnlockPostSchema = struct<BackupRepositoryUnlockPost>({ all: flag });

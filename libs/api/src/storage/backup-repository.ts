@@ -119,6 +119,8 @@ export interface RepositoryBackupRestorePost {
   profiles?: string[] | null;
   /** Gives the data back to its `owner`, a stopped instance or an unused volume, instead of creating one. */
   in_place?: boolean;
+  /** With `in_place`: stops a running instance first, and starts it again. It needs the extension `x_backup_restore_restart`. */
+  restart?: boolean;
 }
 
 /** `GET /1.0/x-backup-repositories/{name}/backups/{id}/directory?path=/etc`, with the extension `x_backup_directories`. */

@@ -1,6 +1,6 @@
 import type { Migration } from './migrate.js';
 
-/** Once it is applied, every member runs release 0.4.0. */
+/** Once it is applied, every member runs release 0.4.0. A server that comes straight from 0.2.0 keeps that release's defaults. */
 export const migration: Migration = {
   version: 25,
   sql: `
@@ -17,5 +17,13 @@ export const migration: Migration = {
     UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
   CREATE TABLE nodes_tentative_fences (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, token TEXT NOT NULL,
     UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
+  CREATE TABLE workflows (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, kind TEXT NOT NULL,
+    project_id INTEGER REFERENCES projects (id) ON DELETE SET NULL, node_id INTEGER REFERENCES nodes (id) ON DELETE SET NULL,
+    operation TEXT NOT NULL DEFAULT '', step TEXT NOT NULL DEFAULT '', state TEXT NOT NULL DEFAULT '{}',
+    objects TEXT NOT NULL DEFAULT '[]', pauses_restarts INTEGER NOT NULL DEFAULT 0);
+  CREATE TABLE stack_revisions (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, set_id INTEGER NOT NULL, revision INTEGER NOT NULL,
+    created_at TEXT NOT NULL, author TEXT NOT NULL, restores INTEGER NOT NULL, source TEXT,
+    UNIQUE (set_id, revision), FOREIGN KEY (set_id) REFERENCES applied_sets (id) ON DELETE CASCADE);
   `,
+  sqlWhenFrom: { 23: "INSERT INTO config (key, value) VALUES ('apply.exact', 'true'), ('apply.plain_names', 'true');" },
 };

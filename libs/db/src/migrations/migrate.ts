@@ -5,6 +5,8 @@ import type { Connection } from '../sqlite/connection.js';
 export interface Migration {
   readonly version: number;
   readonly sql: string;
+  /** Runs after `sql`, if the upgrade has begun at this version. */
+  readonly sqlWhenFrom?: Readonly<Record<number, string>>;
   /** For `local.db`: this step and the later ones wait until the cluster has this schema version. Until then a member can go back. */
   readonly awaitsSchema?: number;
 }
@@ -26,7 +28,7 @@ export function migrate(connection: Connection, steps: readonly Migration[], now
     if ((step.awaitsSchema ?? 0) > clusterSchema) return;
     connection.exec('BEGIN IMMEDIATE');
     try {
-      takeStep(connection, step, nowMs);
+      takeStep(connection, step, nowMs, at);
       connection.exec('COMMIT');
     } catch (error) {
       if (connection.raw.inTransaction) connection.exec('ROLLBACK');
@@ -48,9 +50,9 @@ export function schemaVersion(connection: Pick<Connection, 'get'>): number {
   return exists ? (connection.get<{ version: number | null }>('SELECT MAX(version) AS version FROM schema')?.version ?? 0) : 0;
 }
 
-/** Takes one step inside the caller's transaction. */
-export function takeStep(connection: Connection, step: Migration, nowMs: number): void {
+/** Takes one step inside the caller's transaction. @param from The version before the first step of this upgrade. */
+export function takeStep(connection: Connection, step: Migration, nowMs: number, from: number): void {
   connection.exec(SCHEMA_TABLE);
-  connection.exec(step.sql);
+  connection.exec(step.sql + (step.sqlWhenFrom?.[from] ?? ''));
   connection.run('INSERT INTO schema (version, updated_at) VALUES (?, ?)', step.version, new Date(nowMs).toISOString());
 }

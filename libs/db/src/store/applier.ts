@@ -158,8 +158,10 @@ export class Applier {
         'precondition',
         `The cluster moved to schema version ${version}, which this version does not know: start a newer one`,
       );
-    for (const step of steps) takeStep(connection, step, nowMs);
+    for (const step of steps) takeStep(connection, step, nowMs, before);
     this.readSchema();
+    // Every member writes the rows of a step itself. They must not become part of the next transaction.
+    forgetCaptured(connection);
     // A revision of its own, so that no transaction that ran before it counts as having run on this state.
     const commit: Commit = { revision: revision + 1, changes: [], events: [] };
     remember(connection, commit.revision, `schema-${version}`, commit, this.rules);

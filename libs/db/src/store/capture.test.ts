@@ -119,6 +119,16 @@ function rollingBack(work: () => void): void {
   }
 }
 
+test.each([
+  [23, ['apply.exact', 'apply.plain_names']],
+  [24, []],
+])('an upgrade from schema %d sets the keys %j, and leaves no rows to the next transaction', (from, keys) => {
+  for (const version of [from, newest()])
+    replica.applier.apply([encodeCommand({ kind: 'schema', version, nowMs: 0 })], replica.recorded.logIndex + 1, replica.recorded.revision);
+  expect(all('SELECT key FROM config ORDER BY key')).toEqual(keys.map((key) => ({ key })));
+  expect(takeCaptured(replica.writer)).toEqual([]);
+});
+
 test.each(sampleOf('steps', migrations))('after step $version of the schema every table is captured or bookkeeping', ({ version }) => {
   takeSteps(version);
   expect(tables()).toEqual(expect.arrayContaining(BOOKKEEPING));

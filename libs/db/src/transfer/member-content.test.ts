@@ -35,7 +35,9 @@ const STAYS = [
   'lease_exemptions',
   'mesh_backends',
   'projects_upgrade_names',
+  'stack_revisions',
   'warnings',
+  'workflows',
 ];
 
 test('everything that belongs to an object goes with it', () => {

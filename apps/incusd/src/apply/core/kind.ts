@@ -15,6 +15,8 @@ export interface Found {
   readonly devices?: DevicesMap;
   /** For a change of it. Default: the link of its name. */
   readonly url?: string;
+  /** What an update would leave it with. Only for a kind whose keys or devices the server fills in. */
+  contentFor?(wanted: ApplyObject): Pick<Found, 'config' | 'devices'>;
   /** @param described Without what others have added. @returns Undefined if it is as wanted. @throws Fault */
   update(wanted: ApplyObject, described: ApplyObject): Promise<Outcome | undefined>;
   /** @throws Fault */

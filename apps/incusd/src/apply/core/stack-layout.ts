@@ -6,9 +6,15 @@ import { findInstanceById } from '@incus/db/repositories/instances/instances.rep
 import type { View } from '@incus/db/store/store.js';
 import { objectsOfSets } from './set-objects.js';
 
+export interface NamedService {
+  readonly name: string;
+  readonly config: ConfigMap;
+}
+
+export const serviceNameOf = ({ name, config }: NamedService): string => config[SERVICE_KEY] ?? name;
+
 /** Named as its service, and on the default profile's network, as release 0.2.0 made them all. */
-export const isPlainService = ({ name, config }: { readonly name: string; readonly config: ConfigMap }): boolean =>
-  (config[SERVICE_KEY] ?? name) === name;
+export const isPlainService = (service: NamedService): boolean => serviceNameOf(service) === service.name;
 
 /** A client of 0.2.0 would start each service a second time, under its plain name and on the same volumes. @throws Fault `invalid` */
 export function requireSameLayout(view: View, prefix: string, objects: readonly ApplyObject[]): void {

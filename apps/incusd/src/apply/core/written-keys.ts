@@ -3,6 +3,7 @@ import type { ApplyObject } from '@incus/api/server/apply.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { settingsOf } from './differences.js';
+import { type NamedService, serviceNameOf } from './stack-layout.js';
 
 /** What people set by hand on the objects of a file, to protect them. */
 const PROTECTION = /^(snapshots|backups|replication|security\.protection)\./;
@@ -37,6 +38,21 @@ export const presumedWritten = ({ config, devices = {} }: Stored, isOwn: boolean
 
 const without = (map: ConfigMap, keys: readonly string[] = []): ConfigMap =>
   Object.fromEntries(Object.entries(map).filter(([key]) => !keys.includes(key)));
+
+/** The keys for backups, snapshots and replication that were set by hand. Undefined if there are none. */
+export function protectionOf(service: NamedService, written: Written): Written['protection'] {
+  const keys = Object.entries(without(service.config, written.config)).filter(([key]) => /^(snapshots|backups|replication)\./.test(key));
+  return keys.length === 0 ? undefined : { service: serviceNameOf(service), config: Object.fromEntries(keys) };
+}
+
+/** What `merged` has and `described` lacks, named as the fields of a plan. */
+export const addedFields = (described: Stored, merged: Stored): string[] => [
+  ...Object.keys(merged.config).flatMap((key) => (merged.config[key] === described.config[key] ? [] : [`config.${key}`])),
+  ...Object.entries(merged.devices ?? {}).flatMap(([name, device]) => {
+    if (!Object.hasOwn(described.devices ?? {}, name)) return [`devices.${name}`];
+    return Object.keys(without(device, Object.keys(described.devices?.[name] ?? {}))).map((option) => `devices.${name}.${option}`);
+  }),
+];
 
 /** The object with what others have added to it. */
 export function withForeign(wanted: ApplyObject, { config, devices = {} }: Stored, written: Written): ApplyObject {

@@ -59,6 +59,7 @@ export class InstanceKind implements Kind {
       stored && {
         config: stored.config,
         devices: stored.devices,
+        contentFor: (wanted) => wantedContent(stored, wanted),
         update: async (wanted, described) =>
           this.update(scene, stored, await this.ports.chosen(scene, checked(scene, wanted)), Object.keys(described.config)),
         remove: () => remove(scene, object, stored),

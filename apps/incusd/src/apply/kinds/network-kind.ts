@@ -42,15 +42,19 @@ export class NetworkKind implements Kind {
     if (stored === undefined) return undefined;
     const [caller, { name, description }] = [scene.callerOf(object), stored];
     const config = this.thisMember.isClustered ? sharedNetworkKeys(stored.config) : stored.config;
+    const contentFor = (wanted: ApplyObject) => ({
+      config: wantedConfig(config, withChosenSubnets(wanted.config, config), (key) => isFilled(stored, key)),
+    });
     return {
       config,
+      contentFor,
       update: (wanted) => {
         if (stored.state !== 'created') throw invalid(`It is ${stored.state}. Finish it with "incus network create", or delete it`);
         requireSame('type', stored.type, wanted.type);
         requireSameOnMembers(wanted.member_config, (member) => on(member)?.config ?? {});
         const after = {
           description: wanted.description ?? description,
-          config: wantedConfig(config, withChosenSubnets(wanted.config, config), (key) => isFilled(stored, key)),
+          ...contentFor(wanted),
         };
         return edited(scene, object, editOf({ description, config }, after), async () =>
           this.updates.rehearse(await scene.rehearsal(), caller, name, after),

@@ -40,8 +40,14 @@ export class PoolKind implements Kind {
     if (stored === undefined) return undefined;
     const { id, name, description } = stored;
     const config = isClustered ? sharedPoolKeys(stored.config) : stored.config;
+    const contentFor = (wanted: ApplyObject) => {
+      // The driver may have replaced the source with a name that lasts.
+      const asked = Object.entries(wanted.config).filter(([key, value]) => key !== 'source' || value !== config['volatile.initial_source']);
+      return { config: wantedConfig(config, Object.fromEntries(asked), (key) => FILLED.test(key)) };
+    };
     return {
       config,
+      contentFor,
       update: (wanted) => {
         if (stored.status !== 'Created')
           throw invalid(`It is ${stored.status.toLowerCase()}. Finish it with "incus storage create", or delete it`);
@@ -50,13 +56,9 @@ export class PoolKind implements Kind {
           wanted.member_config,
           (member) => scene.read((view) => getStoragePool(view, getNode(view, member).id, name)).config,
         );
-        // The driver may have replaced the source with a name that lasts.
-        const asked = Object.entries(wanted.config).filter(
-          ([key, value]) => key !== 'source' || value !== config['volatile.initial_source'],
-        );
         const after = {
           description: wanted.description ?? description,
-          config: wantedConfig(config, Object.fromEntries(asked), (key) => FILLED.test(key)),
+          ...contentFor(wanted),
         };
         return edited(scene, object, editOf({ description, config }, after), async () => {
           const driver = await this.drivers.require(stored.driver);

@@ -14,12 +14,14 @@ export class ProjectKind implements Kind {
     const stored = scene.read((view) => findProject(view, object.name));
     if (stored === undefined) return undefined;
     const [caller, { name, description, config }] = [scene.callerOf(object), stored];
+    const contentFor = (wanted: ApplyObject) => ({ config: wantedConfig(config, wanted.config, (key) => key.startsWith('features.')) });
     return {
       config,
+      contentFor,
       update: (wanted) => {
         const after = {
           description: wanted.description ?? description,
-          config: wantedConfig(config, wanted.config, (key) => key.startsWith('features.')),
+          ...contentFor(wanted),
         };
         return edited(scene, object, editOf({ description, config }, after), async () =>
           this.projects.on(await scene.rehearsal()).update(caller, name, () => after),

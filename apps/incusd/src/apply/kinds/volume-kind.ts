@@ -43,18 +43,20 @@ export class VolumeKind implements Kind {
     if (stored === undefined) return undefined;
     const { id, description, config, contentType } = stored;
     const located = { ...object, location: this.thisMember.isClustered ? object.location : '' };
+    const pool = scene.read((view) => getStoragePool(view, this.thisMember.id, stored.pool));
+    const presets = withPoolPresets(pool.config, 'custom', {}, contentType);
+    const isFilled = (key: string): boolean =>
+      key in presets || key.startsWith('block.') || (key === 'size' && contentType !== 'filesystem');
+    const contentFor = (wanted: ApplyObject) => ({ config: wantedConfig(config, withoutDependentKey(wanted.config), isFilled) });
     return {
       config,
+      contentFor,
       url: exactUrl(located),
       update: (wanted) => {
         requireSame('content_type', contentType, wanted.content_type);
-        const pool = scene.read((view) => getStoragePool(view, this.thisMember.id, stored.pool));
-        const presets = withPoolPresets(pool.config, 'custom', {}, contentType);
-        const isFilled = (key: string): boolean =>
-          key in presets || key.startsWith('block.') || (key === 'size' && contentType !== 'filesystem');
         const after = {
           description: wanted.description ?? description,
-          config: wantedConfig(config, withoutDependentKey(wanted.config), isFilled),
+          ...contentFor(wanted),
         };
         return edited(scene, located, editOf({ description, config }, after), async () => {
           const driver = await this.drivers.require(pool.driver);

@@ -8,12 +8,17 @@ import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
 import { markPrefix } from '../core/object-names.js';
 import { objectsOfSets, type SetObject } from '../core/set-objects.js';
-import type { HeldSet } from '../run/set-locks.js';
-import type { Run } from '../run/set-runs.js';
+import type { HeldSet } from '../run/held-set.js';
+import type { Run } from '../run/stack-operations.js';
 import { deleteSnapshot, forAll, stateOf } from './checkpoint-requests.js';
 import { type Service, servicesOf } from './stack-services.js';
 
 export type Observed = Service & { readonly state: InstanceState };
+
+/** After a longer outage the services may have run for a long time, and only a person can decide to take their data back. */
+const RECOVERY_MS = 15 * 60_000;
+
+export const isRecent = (timestamp = ''): boolean => Math.abs(clock.nowMs() - Date.parse(timestamp)) < RECOVERY_MS;
 
 /** Such as `before-update-20260130-142501-7f3a`. */
 export const snapshotName = (start: string, { operation }: Run): string =>

@@ -2,7 +2,7 @@
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import type { ApplyName } from '@incus/api/server/apply.js';
 import { objectUrl, withTarget } from '../core/object-names.js';
-import type { Run } from '../run/set-runs.js';
+import type { Run } from '../run/stack-operations.js';
 
 /** Incus' way to say that a snapshot never expires. */
 const NEVER = '0001-01-01T00:00:00Z';

@@ -5,18 +5,25 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import type { Checkpoint, Kept } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { hasStatus } from '@incus/client/api-error.js';
 import { StoreOf } from '../../store.port.js';
 import { objectUrl } from '../core/object-names.js';
 import type { SetObject } from '../core/set-objects.js';
 import { startSteps, stopStep } from '../kinds/instance-steps.js';
-import type { HeldSet } from '../run/set-locks.js';
-import type { Run } from '../run/set-runs.js';
+import type { HeldSet } from '../run/held-set.js';
+import type { Run } from '../run/stack-operations.js';
 import { deleteSnapshots, isUp, objectsIn, observe, present, servicesIn, snapshotName } from './checkpoint-objects.js';
-import { forAll, rename, requireSnapshot, restoreSnapshot, takeSnapshot } from './checkpoint-requests.js';
+import { deleteSnapshot, forAll, rename, requireSnapshot, restoreSnapshot, takeSnapshot } from './checkpoint-requests.js';
 import type { Service } from './stack-services.js';
 import { hasOtherUsers } from './update-scope.js';
+import { restoreSource } from './stack-history.js';
 
-/** Brings a stack back to a checkpoint. Each part can be repeated after a crash. Call it with the lock of the stack. */
+export interface RescueState {
+  /** The snapshots that keep what the rollback discards. */
+  readonly rescue?: string;
+}
+
+/** Brings a stack back to a checkpoint. Each part can be repeated after a crash. */
 @Injectable()
 export class StackRollback {
   constructor(@StoreOf private readonly store: Store) {}
@@ -25,7 +32,8 @@ export class StackRollback {
    * @param savesRoots The changed services have run for a while, so their root disks are kept too.
    * @returns What it did, for people. @throws Before it stops anything, where that can be foreseen
    */
-  async run(run: Run, held: HeldSet, given: Checkpoint, { savesRoots }: { readonly savesRoots: boolean }): Promise<string> {
+  async run(run: Run, held: HeldSet<RescueState>, given: Checkpoint, { savesRoots }: { readonly savesRoots: boolean }): Promise<string> {
+    await held.holdMembers({ pausesRestarts: true });
     const { snapshot } = given;
     const [volumes = [], changed = []] = [given.volumes, given.changed].map((kept) => present(this.store, held, kept));
     const services = await observe(run, servicesIn(this.store, held));
@@ -33,7 +41,10 @@ export class StackRollback {
       services.filter(({ object }) => given.added.includes(object.name)),
       savesRoots ? [...volumes, ...changed] : volumes,
     ];
-    this.requirePossible(given, { volumes, changed, services, added, saved });
+    // A further attempt needs new snapshots only if a service has run since the last one.
+    const earlier = services.some(isUp) ? undefined : held.workflow.state.rescue;
+    this.requirePossible(given, { volumes, changed, services, added, saved: earlier === undefined ? saved : [] });
+    await held.workflow.save({ rescue: earlier });
     await forAll([...volumes, ...changed], (one) =>
       requireSnapshot(run, one, snapshot).catch((error: unknown) => {
         throw new Error(`Cannot read snapshot ${snapshot} of ${applyTitle(one)}: ${messageOf(error)}`, { cause: error });
@@ -47,11 +58,11 @@ export class StackRollback {
     // From here on the stack is neither version, which a crash must not hide.
     await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taken' } } });
     for (const { object, instance } of services.toReversed()) await run.finalSteps.take(stopStep(object, instance));
-    const name = snapshotName('rolled-back', run);
-    await forAll(saved, (one) => takeSnapshot(run, one, name));
+    const name = earlier ?? (await this.rescue(run, held, saved));
     for (const { object } of added) await run.finalSteps.take({ type: 'send', method: 'DELETE', url: objectUrl(object) });
     await forAll([...volumes, ...changed], (one) => restoreSnapshot(run, one, snapshot));
     await this.setAside(run, held, checkpoint, name);
+    await restoreSource(run, held, checkpoint.revision);
     await held.update({
       written: { ...held.record.written, ...checkpoint.written },
       checkpoints: { last, open: { ...checkpoint, phase: 'restored' } },
@@ -64,13 +75,29 @@ export class StackRollback {
   /** What follows the restores. A service that fails to start does not keep the others down. */
   async finish(run: Run, held: HeldSet, checkpoint: Checkpoint): Promise<void> {
     const { running } = checkpoint;
+    await held.holdMembers({ pausesRestarts: false });
     for (const { object } of servicesIn(this.store, held).filter((one) => running.includes(one.object.name)))
       for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => running.includes(name)) }))
-        await run.finalSteps
-          .take(step)
-          .catch((error: unknown) => run.note(`After the rollback, ${object.name} has a problem: ${messageOf(error)}`));
+        await run.finalSteps.take(step).catch((error: unknown) => {
+          // This daemon stops, or the member of the service is away. A recovery starts it.
+          if (hasStatus(error, 503)) throw error;
+          run.note(`After the rollback, ${object.name} has a problem: ${messageOf(error)}`);
+        });
     await deleteSnapshots(this.store, run, held, checkpoint);
     await held.update({ checkpoints: { last: held.record.checkpoints.last } });
+  }
+
+  /** Takes all snapshots or none, so that failed attempts do not fill the pool. @returns Their name */
+  private async rescue(run: Run, held: HeldSet<RescueState>, objects: readonly SetObject[]): Promise<string> {
+    const name = snapshotName('rolled-back', run);
+    try {
+      await forAll(objects, (one) => takeSnapshot(run, one, name));
+    } catch (error) {
+      await Promise.allSettled(objects.map((one) => deleteSnapshot(run, one, name)));
+      throw error;
+    }
+    await held.workflow.save({ rescue: name });
+    return name;
   }
 
   /** The services are back on their root disks. A later update would attach these volumes with the data of this one. */

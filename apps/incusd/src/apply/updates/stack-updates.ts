@@ -3,18 +3,24 @@ import { messageOf } from '@incus/base/fault.js';
 import { type ApplyName, type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
 import type { Checkpoint } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { latestRevisionOf } from '@incus/db/repositories/projects/stack-revisions.repository.js';
 import { clock } from '../../clock.js';
 import { StoreOf } from '../../store.port.js';
 import { nameOf, objectUrl } from '../core/object-names.js';
 import { completionStep, trialStep } from '../kinds/instance-steps.js';
-import type { HeldSet } from '../run/set-locks.js';
-import type { Run } from '../run/set-runs.js';
-import { deleteSnapshots, isUp, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
+import type { HeldSet } from '../run/held-set.js';
+import type { Run } from '../run/stack-operations.js';
+import { deleteSnapshots, isRecent, isUp, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
 import { forAll, freeze, takeSnapshot, thaw } from './checkpoint-requests.js';
-import { StackRollback } from './stack-rollback.js';
+import { type RescueState, StackRollback } from './stack-rollback.js';
 import type { UpdateScope } from './update-scope.js';
 
-interface Update {
+export interface UpdateState extends RescueState {
+  /** Tells its checkpoint from that of an earlier update, which was interrupted. */
+  readonly snapshot?: string;
+}
+
+export interface Update {
   readonly scope: UpdateScope;
   readonly plan: ApplyPlan;
   readonly objects: readonly ApplyObject[];
@@ -22,7 +28,9 @@ interface Update {
   readonly before: Checkpoint['written'];
 }
 
-/** Updates a stack whole or not at all, with its data (decision 83). Call each method with the lock of the stack. */
+const firstDeletionOf = ({ changes }: ApplyPlan): number => changes.findLastIndex(({ action }) => action !== 'delete') + 1;
+
+/** Updates a stack whole or not at all, with its data (decision 83). */
 @Injectable()
 export class StackUpdates {
   constructor(
@@ -30,28 +38,36 @@ export class StackUpdates {
     @Inject(StackRollback) private readonly rollback: StackRollback,
   ) {}
 
-  /** @throws Error that says what became of the stack */
-  async carryOut(run: Run, held: HeldSet, update: Update): Promise<void> {
-    const { prepare = [], changes } = update.plan;
-    const firstDeletion = changes.findLastIndex(({ action }) => action !== 'delete') + 1;
-    const { checkpoint, working } = await this.takeCheckpoint(run, held, update);
-    try {
-      await run.steps.prepare(prepare);
-      for (const change of changes.slice(0, firstDeletion)) {
-        run.progress(`Updating ${applyTitle(change)}`);
-        await run.steps.carryOut(change);
-      }
-      run.progress('Waiting for the services');
-      await forAll(update.objects, (object) => this.verify(run, update.plan, object, working));
-    } catch (error) {
-      const outcome = await this.rollback
-        .run(run, held, checkpoint, { savesRoots: false })
-        .catch((cause: unknown) => `The rollback failed too: ${messageOf(cause)}. Fix the cause, and run "incus stack rollback"`);
-      throw new Error(`${messageOf(error).trimEnd()}\n${outcome}`, { cause: error });
+  /** Makes the changes that a rollback can take back, and waits until the services work. @param working See {@link takeCheckpoint}. */
+  async change(run: Run, { plan, objects }: Update, working: readonly string[]): Promise<void> {
+    await run.steps.prepare(plan.prepare ?? []);
+    for (const change of plan.changes.slice(0, firstDeletionOf(plan))) {
+      run.progress(`Updating ${applyTitle(change)}`);
+      await run.steps.carryOut(change);
     }
-    for (const change of changes.slice(0, firstDeletion)) run.made(change);
+    run.progress('Waiting for the services');
+    await forAll(objects, (object) => this.verify(run, plan, object, working));
+  }
+
+  /** From here on a failure restores the snapshots. */
+  async arm(held: HeldSet): Promise<void> {
+    const { open, last } = held.record.checkpoints;
+    await held.update({ checkpoints: { last, open: open && { ...open, phase: 'taken' } } });
+  }
+
+  /** @returns What it did, for people. */
+  async undo(run: Run, held: HeldSet<UpdateState>, { isRecovery }: { readonly isRecovery: boolean }): Promise<string | undefined> {
+    const { open } = held.record.checkpoints;
+    if (open?.phase !== 'taken' || open.snapshot !== held.workflow.state.snapshot) return undefined;
+    if (isRecovery && !isRecent(open.createdAt)) return undefined;
+    return this.rollback.run(run, held, open, { savesRoots: isRecovery });
+  }
+
+  /** Accepts the update, and then deletes what it prunes. */
+  async commit(run: Run, held: HeldSet, { plan }: Update): Promise<void> {
     await this.close(run, held, { isOutdated: false });
-    await run.steps.follow({ changes: changes.slice(firstDeletion) }, run.made);
+    for (const change of plan.changes.slice(0, firstDeletionOf(plan))) run.made(change);
+    await run.steps.follow({ changes: plan.changes.slice(firstDeletionOf(plan)) }, run.made);
   }
 
   /** Removes a checkpoint that was never completed, and ends a rollback that has restored everything. */
@@ -79,24 +95,27 @@ export class StackUpdates {
     for (const one of [open, last]) if (one !== undefined && one !== kept) await deleteSnapshots(this.store, run, held, one);
   }
 
-  /** @returns Also the names of the services that work. */
-  private async takeCheckpoint(
-    run: Run,
-    held: HeldSet,
-    { scope, plan, objects, before }: Update,
-  ): Promise<{ checkpoint: Checkpoint; working: string[] }> {
+  /** @returns The names of the services that work. */
+  async takeCheckpoint(run: Run, held: HeldSet<UpdateState>, { scope, plan, objects, before }: Update): Promise<string[]> {
+    await held.holdMembers();
     await this.close(run, held, { isOutdated: false });
     const services = await observe(run, servicesIn(this.store, held));
     const up = services.filter(isUp);
     const checkpoint = {
-      ...{ snapshot: snapshotName('before-update', run), createdAt: clock.timestamp(), volumes: scope.volumes, changed: scope.changed },
+      snapshot: snapshotName('before-update', run),
+      createdAt: clock.timestamp(),
+      volumes: scope.volumes,
+      changed: scope.changed,
       added: plan.changes.flatMap(({ kind, action, name }) => (kind === 'instance' && action === 'create' ? [name] : [])),
       addedVolumes: newVolumesOf(
         objects.filter((one) => scope.changed.some((other) => objectUrl(other) === objectUrl(one))),
         plan,
       ),
-      ...{ running: up.map(({ object }) => object.name), written: before },
+      running: up.map(({ object }) => object.name),
+      written: before,
+      revision: this.store.readNow((view) => latestRevisionOf(view, held.record.id)),
     };
+    await held.workflow.save({ snapshot: checkpoint.snapshot });
     const { last } = held.record.checkpoints;
     await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taking' } } });
     run.progress('Taking snapshots');
@@ -111,12 +130,10 @@ export class StackUpdates {
         await forAll(paused, ({ object }) => thaw(run, object));
       }
     } catch (error) {
-      await this.clearAway(run, held);
       throw new Error(`Nothing was changed. Failed to take the snapshots before the update: ${messageOf(error)}`, { cause: error });
     }
-    await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taken' } } });
     const working = up.filter(({ state }) => ['Running', 'Ready'].includes(state.status) && state.x_health?.status !== 'unhealthy');
-    return { checkpoint, working: working.map(({ object }) => object.name) };
+    return working.map(({ object }) => object.name);
   }
 
   /** A service that was unwell before, and has not changed, says nothing about the update. */

@@ -21,6 +21,7 @@ import { findSubject, resourcesOf, type Subject } from '../core/subjects.js';
 import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, restoring } from './backup-reading.js';
 import { BackupRestores, checkRestore } from './backup-restores.js';
 import { planVolumes, withVolumes } from './set-volumes.js';
+import { RestoreWorkflow } from './restore-workflow.js';
 
 /** Gives an instance or a custom volume the content of one of its backups. */
 @Injectable()
@@ -31,6 +32,7 @@ export class InPlaceRestores {
     @Inject(BackupRestores) private readonly restores: BackupRestores,
     @Inject(InstanceReplacement) private readonly instances: InstanceReplacement,
     @Inject(VolumeReplacements) private readonly volumes: VolumeReplacements,
+    @Inject(RestoreWorkflow) private readonly workflow: RestoreWorkflow,
   ) {}
 
   /** What the restore replaces. @throws Fault */
@@ -48,24 +50,30 @@ export class InPlaceRestores {
           `This project no longer has the ${quote(found.backup.name)} that the backup was made of. Restore it under a new name`,
         );
       demand(caller, 'can_edit', objectOf(subject));
+      if (post.restart && subject.kind !== 'instance') throw invalid('Only an instance can be restarted. Stop those that use the volume');
+      if (post.restart) demand(caller, 'can_update_state', objectOf(subject));
       return subject;
     });
   }
 
   /** Call it on the member that has the subject. */
   begin(caller: Caller, found: FoundBackup, post: RepositoryBackupRestorePost, subject: Subject): Operation {
-    if (subject.kind === 'instance') this.instances.requireStopped(subject);
-    else if (subject.volume.contentType === 'iso') throw invalid('An ISO volume cannot change. Restore it under a new name');
+    const restarts = post.restart === true;
+    if (subject.kind === 'instance' && !restarts) this.instances.requireStopped(subject);
+    if (subject.kind === 'volume' && subject.volume.contentType === 'iso')
+      throw invalid('An ISO volume cannot change. Restore it under a new name');
     return this.operations.begin(caller, {
       description: 'Restoring backup from repository',
       project: caller.project,
       resources: resourcesOf(subject),
       cancellable: true,
-      run: restoring(caller, found, async (warning, work) =>
-        subject.kind === 'instance'
-          ? this.replaceInstance(warning, found, post, subject.instance, work)
-          : this.volumes.run(warning, await contentOf(found, subject.volume, work), work.signal),
-      ),
+      run: restoring(caller, found, (warning, work) => {
+        const replace = async (): Promise<void> =>
+          subject.kind === 'instance'
+            ? this.replaceInstance(warning, found, post, subject.instance, work)
+            : this.volumes.run(warning, await contentOf(found, subject.volume, work), work.signal);
+        return this.workflow.run(warning, { subject, restarts, replace, signal: work.signal });
+      }),
     });
   }
 

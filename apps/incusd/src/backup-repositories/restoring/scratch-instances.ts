@@ -1,11 +1,10 @@
-import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
-import type { Caller } from '../../access/caller.js';
+import { daemonIn } from '../../access/caller.js';
 import { Settings } from '../../config/settings.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { InstancePowerService } from '../../instances/lifecycle/instance-power.service.js';
@@ -16,13 +15,7 @@ import { StoreOf } from '../../store.port.js';
 import { isScratch } from '../core/subjects.js';
 import { mkdir, readdir, rm, syncPath, writeFile } from '@incus/drivers/host/lanes/files.js';
 
-/** For what the daemon does by itself in a project. The project's limits and restrictions still hold. */
-export const daemonIn = (project: string, signal: AbortSignal = new AbortController().signal): Caller => ({
-  ...{ identity: { kind: 'unix', username: 'root' }, project, allProjects: false, signal },
-  requestor: { username: '', protocol: 'internal', address: '' },
-});
-
-/** Names scratch instances, and deletes them with their volumes. A file with the random name outlives a crash. */
+/** Deletes scratch instances with their volumes. */
 @Injectable()
 export class ScratchInstances {
   private readonly underway = new Set<string>();
@@ -36,20 +29,20 @@ export class ScratchInstances {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
   ) {}
 
-  async during<T>(work: (name: string) => Promise<T>): Promise<T> {
-    const name = `trial-${randomBytes(8).toString('hex')}`;
+  /** While the cluster has members of release 0.3.0, it has no table of workflows. A file then outlives a crash. */
+  async withMarkerFile(name: string, work: (name: string) => Promise<void>): Promise<void> {
     this.underway.add(name);
     try {
       await mkdir(this.folder, { recursive: true, mode: 0o700 });
       await writeFile(join(this.folder, name), '', { flush: true });
       await syncPath(this.folder);
-      return await work(name);
+      await work(name);
     } finally {
       await this.remove(name).finally(() => this.underway.delete(name));
     }
   }
 
-  /** Deletes what a crash or a failure has left. A user can protect one against deletion, which must not keep the others. */
+  /** Deletes those that have a marker file. A user can protect one against deletion, which must not keep the others. */
   async sweep(): Promise<void> {
     const failures: unknown[] = [];
     for (const name of (await ifPresent(readdir(this.folder))) ?? [])
@@ -57,7 +50,7 @@ export class ScratchInstances {
     if (failures.length > 0) throw failures[0];
   }
 
-  private async remove(name: string): Promise<void> {
+  async remove(name: string): Promise<void> {
     const left = async (kind: string) =>
       (await this.store.read(listSeriesHolders)).filter((one) => one.kind === kind && isScratch(one) && one.name.startsWith(name));
     for (const { id } of await left('instance')) {

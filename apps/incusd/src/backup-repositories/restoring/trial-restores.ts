@@ -5,7 +5,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { findInstance, getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { failedBy } from '@incus/drivers/restic/restic-complaints.js';
-import type { Caller } from '../../access/caller.js';
+import { type Caller, daemonIn } from '../../access/caller.js';
 import { isStartProtected } from '../../instances/core/security-keys.js';
 import { StoreOf } from '../../store.port.js';
 import { BackupCatalog, type FoundBackup } from '../core/backup-catalog.js';
@@ -16,7 +16,7 @@ import type { WorkOrder } from '../core/work-order.js';
 import { Findings } from '../jobs/job-claims.js';
 import { BackupRestores } from './backup-restores.js';
 import { BootChecks } from './boot-checks.js';
-import { daemonIn, ScratchInstances } from './scratch-instances.js';
+import { DrillWorkflow } from './drill-workflow.js';
 
 const BOOT_SECONDS = 300;
 
@@ -27,7 +27,7 @@ export class TrialRestores {
     @StoreOf private readonly store: Store,
     @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
     @Inject(BackupRestores) private readonly restores: BackupRestores,
-    @Inject(ScratchInstances) private readonly scratch: ScratchInstances,
+    @Inject(DrillWorkflow) private readonly drills: DrillWorkflow,
     @Inject(BootChecks) private readonly boots: BootChecks,
   ) {}
 
@@ -63,17 +63,21 @@ export class TrialRestores {
   }
 
   /** In the caller's project, on this member. @returns What was not tested. @throws Fault when a step fails */
-  try(caller: Caller, found: FoundBackup, { progress, signal }: WorkOrder): Promise<string> {
+  async try(caller: Caller, found: FoundBackup, { progress, signal }: WorkOrder): Promise<string> {
     const { owner, left_out: leftOut = [] } = found.backup;
     const timeout =
       owner && this.store.readNow((view) => findInstance(view, owner.project, owner.name))?.expandedConfig['backups.drill.timeout'];
-    return this.scratch.during(async (name) => {
+    let untested = leftOut.length === 0 ? '' : `It ran without these volumes, which its backup does not hold: ${leftOut.join(', ')}`;
+    await this.drills.run(caller.project, async (name) => {
       await this.restores.createInstance(caller, found, { name, pool: '' }, { progress, signal, warn: () => undefined }, true);
       const instance = await this.store.read((view) => getInstance(view, caller.project, name));
-      if (isStartProtected(instance)) return 'It was restored, but not started: it has start protection';
+      if (isStartProtected(instance)) {
+        untested = 'It was restored, but not started: it has start protection';
+        return;
+      }
       progress.say(`Starting a copy of ${(owner ?? found.backup).name}`);
       await this.boots.boot(caller, instance, Number(timeout || BOOT_SECONDS) * 1000, signal);
-      return leftOut.length === 0 ? '' : `It ran without these volumes, which its backup does not hold: ${leftOut.join(', ')}`;
     });
+    return untested;
   }
 }

@@ -5,6 +5,7 @@ import type { InstanceHealth } from '@incus/api/instances/instance-state.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
+import { isHeldByWorkflow } from '@incus/db/repositories/workflows/workflows.repository.js';
 import { clock } from '../../clock.js';
 import { type EventHub, EventHubOf } from '../../events/event-hub.js';
 import { Log } from '../../log.js';
@@ -27,7 +28,8 @@ interface Watch extends Omit<CheckedInstance, 'health'> {
   readonly ended: AbortController;
 }
 
-type Listener = (instance: InstanceRecord, health: InstanceHealth) => void;
+/** @param isHeld The check has failed while a workflow has the instance. */
+type Listener = (instance: InstanceRecord, health: InstanceHealth, isHeld: boolean) => void;
 
 /** These may pause or end the guest, which is not its fault. */
 const DISTURBING: readonly (Activity | undefined)[] = ['stop', 'restart', 'freeze', 'snapshot', 'move', 'export', 'delete'];
@@ -124,7 +126,8 @@ export class HealthMonitor {
     if (signal.aborted || (!result.passed && this.isDisturbed(id))) return;
     if (record.note(result, atMs, clock.nowMs()))
       this.events.lifecycle(eventOf(undefined, `instance-${record.health.status}`, instance, { reason: result.message }));
-    for (const listener of this.listeners) listener(instance, record.health);
+    const isHeld = !result.passed && this.store.readNow((view) => isHeldByWorkflow(view, { type: 'instance', id }));
+    for (const listener of this.listeners) listener(instance, record.health, isHeld);
   }
 
   private isDisturbed(id: number): boolean {

@@ -1,7 +1,6 @@
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import { Undo } from '@incus/base/undo.js';
 import { DESCRIPTION_BYTES, type ImportReport, NO_DESCRIPTION } from '@incus/api/instances/instance-import.js';
 import type { ArrivingFile } from '@incus/drivers/image/archive/arriving-file.js';
 import { knownPacking, readMagic } from '@incus/drivers/image/archive/compression.js';
@@ -19,6 +18,7 @@ import { instanceNames } from './guest-names.js';
 import { GuestPlanner } from './guest-planner.js';
 import { GuestWriter } from './guest-writer.js';
 import type { GuestImportOptions } from './import-request.js';
+import { ImportWorkflow } from './import-workflow.js';
 
 /** `POST /1.0/instances` with a file as its body: a guest of a different hypervisor (decision 85), or else a backup of Incus. */
 @Injectable()
@@ -29,6 +29,7 @@ export class GuestImportService {
     @Inject(GuestPlanner) private readonly planner: GuestPlanner,
     @Inject(GuestWriter) private readonly writer: GuestWriter,
     @Inject(PendingNames) private readonly names: PendingNames,
+    @Inject(ImportWorkflow) private readonly workflow: ImportWorkflow,
   ) {}
 
   /** A guest is written while it arrives, and a backup when it is whole. An interrupted upload leaves nothing behind. */
@@ -74,9 +75,11 @@ export class GuestImportService {
         const staging = new Staging({ folder, room, signal, onProgress: stepProgress(operation, 'create_instance_progress') });
         const contents = await openGuestContent(source, upload, staging);
         const plans = await this.planner.plan(caller, source, names, options, contents);
-        await Undo.run(async (undo) => {
-          for (const [index, plan] of plans.entries()) await this.writer.write(caller, plan, contents[index], { undo, signal });
-        }).finally(() => this.planner.release(plans));
+        await this.workflow
+          .run(caller, async (onCreated) => {
+            for (const [index, plan] of plans.entries()) await this.writer.write(caller, plan, contents[index], onCreated, signal);
+          })
+          .finally(() => this.planner.release(plans));
         operation.updateMetadata({ x_import: { instances: plans.map(({ report }) => report) } satisfies ImportReport });
       });
     const resources = { instances: names.map((name) => link(project, 'instances', name)) };

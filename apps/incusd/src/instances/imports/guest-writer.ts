@@ -2,7 +2,6 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { Undo } from '@incus/base/undo.js';
-import { quote } from '@incus/api/values/go-text.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { isHeldByAnother } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -10,15 +9,15 @@ import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
 import type { GuestContent } from '@incus/drivers/image/guests/guest-content.js';
 import type { GuestDisk } from '@incus/drivers/image/parsers/guest.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import type { HeldObject } from '@incus/db/repositories/workflows/workflow-record.js';
+import { getStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Caller } from '../../access/caller.js';
-import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { VolumeImportService } from '../../storage/volume-exports/volume-import.service.js';
 import { StoreOf } from '../../store.port.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { initialConfig } from '../create/instance-create.service.js';
 import { NewInstanceWriter } from '../create/new-instance-writer.js';
-import { InstanceDeleteService } from '../update/instance-delete.service.js';
 import type { GuestPlan } from './guest-planner.js';
 
 /** Creates an imported instance with its volumes, in one change. */
@@ -28,17 +27,15 @@ export class GuestWriter {
     @StoreOf private readonly store: Store,
     @Inject(NewInstanceWriter) private readonly writer: NewInstanceWriter,
     @Inject(VolumeImportService) private readonly imports: VolumeImportService,
-    @Inject(InstanceDeleteService) private readonly deletes: InstanceDeleteService,
-    @Inject(StorageVolumesService) private readonly customVolumes: StorageVolumesService,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
   ) {}
 
-  /** @param undo Deletes the instance if a later guest of the same file fails. */
   async write(
     caller: Caller,
     plan: GuestPlan,
     content: GuestContent | undefined,
-    { undo, signal }: { readonly undo: Undo; readonly signal: AbortSignal },
+    onCreated: (objects: readonly HeldObject[]) => Promise<void>,
+    signal: AbortSignal,
   ): Promise<void> {
     invariant(content !== undefined, 'each guest has its content');
     const { instance, volume, further } = plan;
@@ -73,14 +70,17 @@ export class GuestWriter {
         return this.volumes.insert(tx, volume, rootConfig);
       },
     });
-    for (const {
-      volume: { pool, name },
-    } of further.filter(({ isDependent }) => !isDependent))
-      undo.add(`delete the volume ${quote(name)}`, () => this.customVolumes.remove(caller, { pool, type: 'custom', name }));
-    const record = this.store.readNow((view) => getInstance(view, volume.project, volume.name));
-    undo.add(`delete the instance ${quote(record.name)}`, () => this.deletes.discard(caller, record));
+    await onCreated(this.store.readNow((view) => objectsOf(view, plan)));
     await this.writer.writePorts(plan);
   }
+}
+
+function objectsOf(view: View, { volume: { project, name }, further }: GuestPlan): HeldObject[] {
+  const { id, nodeId } = getInstance(view, project, name);
+  const volumes = further.flatMap(({ volume, isDependent }) =>
+    isDependent ? [] : getStorageVolume(view, { ...volume, type: 'custom', nodeId }),
+  );
+  return [{ type: 'instance', id }, ...volumes.map((volume) => ({ type: 'volume', id: volume.id }) as const)];
 }
 
 /** A different member may have imported the same guest in the meantime. @throws Fault `conflict` */

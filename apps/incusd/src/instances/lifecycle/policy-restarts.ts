@@ -5,6 +5,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { publicMessageOf } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { areRestartsPaused } from '@incus/db/repositories/workflows/workflows.repository.js';
 import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
@@ -17,6 +18,8 @@ import { PowerQueue } from './power-queue.js';
 import { type StopRecord, StopRecords } from './stop-records.js';
 
 const FIRST_PAUSE_MS = 100;
+/** While a workflow has paused the restarts. */
+const HELD_PAUSE_MS = 1_000;
 const LONGEST_PAUSE_MS = 60_000;
 /** After a run of this length, the pause is the shortest again. */
 const STABLE_RUN_MS = 10_000;
@@ -113,12 +116,12 @@ export class PolicyRestarts {
     if (this.warned.delete(id)) this.warnings.resolve({ kind: 'autostartFailure', entity: { type: 'instance', id } });
   }
 
-  private plan(instance: InstanceRecord, next: Restarts): void {
+  private plan(instance: InstanceRecord, next: Restarts, pauseMs = next.pauseMs): void {
     if (this.isStopped) return;
     const restart = (): void => void this.restart(instance, next).catch((error: unknown) => this.failed(instance, next, error));
     this.restarts.set(instance.id, next);
     clearTimeout(this.pauses.get(instance.id));
-    this.pauses.set(instance.id, clock.after(next.pauseMs, restart));
+    this.pauses.set(instance.id, clock.after(pauseMs, restart));
   }
 
   private restart(given: InstanceRecord, planned: Restarts): Promise<void> {
@@ -128,6 +131,7 @@ export class PolicyRestarts {
       if (this.isStopped || this.restarts.get(id) !== planned) return;
       const instance = await this.queue.current(given);
       if (!this.isWanted(id)) return this.giveUp(instance);
+      if (this.store.readNow((view) => areRestartsPaused(view, id))) return this.plan(instance, planned, HELD_PAUSE_MS);
       await this.starts.restartAutomatically(instance);
       // The guest may have ended again already.
       if (this.restarts.get(id) === planned) this.endPause(id);

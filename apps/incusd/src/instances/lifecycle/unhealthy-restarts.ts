@@ -29,8 +29,9 @@ export class UnhealthyRestarts {
   ) {}
 
   start(): void {
-    this.stopListening = this.monitor.onResult((instance) => {
-      if (!this.needsRestart(instance) || this.runtime.isBusy(instance.id) || !this.backOff.isDue(instance.id, clock.nowMs())) return;
+    this.stopListening = this.monitor.onResult((instance, _health, isHeld) => {
+      if (isHeld || !this.needsRestart(instance) || this.runtime.isBusy(instance.id) || !this.backOff.isDue(instance.id, clock.nowMs()))
+        return;
       this.operations.begin(undefined, {
         description: 'Restarting unhealthy instance',
         project: instance.project,

@@ -12,6 +12,8 @@ export const SERVER_LABELS: Labels = {
   'acme.provider': 'DNS provider',
   'acme.provider.environment': 'Variables of the DNS provider',
   'acme.provider.resolvers': 'Resolvers of the DNS challenge',
+  'apply.exact': 'Apply removes what was added by hand',
+  'apply.plain_names': 'Name instances as their services',
   'audit.retention': 'Keep the audit log for',
   'audit.webhook.secret': 'Secret of the audit webhook',
   'audit.webhook.url': 'Audit webhook',

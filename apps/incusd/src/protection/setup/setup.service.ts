@@ -5,7 +5,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { may } from '../../access/authorizer.js';
 import type { Caller } from '../../access/caller.js';
 import { SERVER } from '../../access/entitlements.js';
-import { type Run, SetRuns } from '../../apply/run/set-runs.js';
+import { type Run, StackOperations } from '../../apply/run/stack-operations.js';
 import { clock } from '../../clock.js';
 import type { Operation } from '../../operations/operation.js';
 import { FailoverOutlook } from '../failover-outlook.js';
@@ -21,7 +21,7 @@ const LOOK_MS = 500;
 export class ProtectionSetup {
   constructor(
     @Inject(SetupPlanner) private readonly planner: SetupPlanner,
-    @Inject(SetRuns) private readonly runs: SetRuns,
+    @Inject(StackOperations) private readonly runs: StackOperations,
     @Inject(FailoverOutlook) private readonly outlook: FailoverOutlook,
   ) {}
 

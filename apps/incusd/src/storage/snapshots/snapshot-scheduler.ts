@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type ConfirmedMs, pastMs } from '@incus/base/clock.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { isHeldByWorkflow } from '@incus/db/repositories/workflows/workflows.repository.js';
 import { Log } from '../../log.js';
 import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
 import { OperationsService } from '../../operations/operations.service.js';
@@ -29,6 +30,8 @@ export class SnapshotScheduler {
   private loop: Promise<void> | undefined;
   /** Start of the last minute that was looked at, in milliseconds since 1970. */
   private seenMs: number | undefined;
+  /** The IDs of the owners that a workflow had when their snapshot was due. */
+  private readonly postponed = new Map<SnapshotKind, readonly number[]>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -89,13 +92,23 @@ export class SnapshotScheduler {
   private async takeDue(kind: SnapshotKind, minutes: readonly number[]): Promise<void> {
     await runScheduled(this.operations, {
       description: kind.texts.take,
-      items: this.store.readNow((view) => kind.schedulable(view, this.thisMember.id).filter((owner) => isDue(view, kind, owner, minutes))),
+      items: this.store.readNow((view) => this.dueOwners(view, kind, minutes)),
       project: (owner) => owner.project,
       name: (owner) => kind.shown(owner),
       disks: (owner) => [kind.volume(owner)],
       work: (owner, signal) => this.snapshots.takeScheduled(kind, owner, signal),
       stopping: this.stopping.signal,
     });
+  }
+
+  private dueOwners(view: View, kind: SnapshotKind, minutes: readonly number[]): SnapshotOwner[] {
+    const isHeld = (owner: SnapshotOwner): boolean =>
+      isHeldByWorkflow(view, { type: kind.volume(owner).type === 'custom' ? 'volume' : 'instance', id: owner.id });
+    const wasHeld = ({ id }: SnapshotOwner): boolean => this.postponed.get(kind)?.includes(id) === true;
+    const scheduled = kind.schedulable(view, this.thisMember.id).filter((owner) => wasHeld(owner) || isScheduledIn(kind, owner, minutes));
+    const held = scheduled.filter(isHeld).map(({ id }) => id);
+    this.postponed.set(kind, held);
+    return scheduled.filter((owner) => !held.includes(owner.id) && isDue(view, kind, owner, minutes));
   }
 
   /** Minutes since the last look, this one included. */
@@ -111,9 +124,12 @@ export class SnapshotScheduler {
   }
 }
 
-function isDue(view: View, kind: SnapshotKind, owner: SnapshotOwner, minutes: readonly number[]): boolean {
+function isScheduledIn(kind: SnapshotKind, owner: SnapshotOwner, minutes: readonly number[]): boolean {
   const schedule = kind.config(owner)['snapshots.schedule'] ?? '';
-  if (schedule === '' || !minutes.some((ms) => isScheduled(schedule, minuteOf(new Date(ms)), owner.id))) return false;
+  return schedule !== '' && minutes.some((ms) => isScheduled(schedule, minuteOf(new Date(ms)), owner.id));
+}
+
+function isDue(view: View, kind: SnapshotKind, owner: SnapshotOwner, minutes: readonly number[]): boolean {
   if (!kind.isReady(owner) || !isAllowed(view, owner.project, 'snapshot')) return false;
   const [firstMs = 0, lastMs = 0] = [minutes[0], minutes.at(-1)];
   return !kind.list(view, owner.id).some(({ createdAt }) => (pastMs(createdAt, lastMs) ?? 0) >= firstMs);

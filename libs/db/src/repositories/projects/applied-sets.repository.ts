@@ -1,12 +1,13 @@
 import { Fault } from '@incus/base/fault.js';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import { hasTable } from '../core/has-table.js';
 import { getProject } from './projects.repository.js';
 
 const SETS_MAX = 1000;
 
-/** What a set has last said about an object. It has no values, so no secrets. */
+/** What a set has last said about an object. It has no secrets. */
 export interface Written extends Partial<Pick<ApplyObject, 'depends_on' | 'waits_for' | 'restarts_with'>> {
   readonly config: readonly string[];
   /** The options of each. */
@@ -14,6 +15,8 @@ export interface Written extends Partial<Pick<ApplyObject, 'depends_on' | 'waits
   readonly runsOnce?: boolean;
   /** For a volume that was moved or renamed: the link under which a service has last used it. */
   readonly movedTo?: string;
+  /** For a service of a stack that is down: the keys for backups, snapshots and replication that were set by hand. */
+  readonly protection?: { readonly service: string; readonly config: ConfigMap };
 }
 
 /** The ID tells an object from a later one of its name. */
@@ -34,6 +37,8 @@ export interface Checkpoint {
   readonly addedVolumes: readonly ApplyName[];
   /** Names of the instances that ran. */
   readonly running: readonly string[];
+  /** Of the stack's files. Release 0.3.0 stored none. */
+  readonly revision?: number;
   readonly written: Readonly<Record<string, Written>>;
 }
 
@@ -48,9 +53,6 @@ export interface AppliedSetRecord {
   readonly id: number;
   readonly project: string;
   readonly name: string;
-  /** The member and the operation that have its lock. Without an operation it is free. */
-  readonly nodeId: number | null;
-  readonly operation: string;
   /** By the link of the object. */
   readonly written: Readonly<Record<string, Written>>;
   readonly checkpoints: Checkpoints;
@@ -62,7 +64,7 @@ type Row = Omit<AppliedSetRecord, JsonColumn> & Record<JsonColumn, string>;
 /** None while the cluster has members of release 0.2.0. */
 function select(view: View, where: string, ...values: readonly (string | number)[]): AppliedSetRecord[] {
   if (!hasTable(view, 'applied_sets')) return [];
-  const sql = `SELECT s.id, p.name AS project, s.name, s.node_id AS nodeId, s.operation, s.written, s.checkpoints
+  const sql = `SELECT s.id, p.name AS project, s.name, s.written, s.checkpoints
     FROM applied_sets s JOIN projects p ON p.id = s.project_id WHERE ${where}`;
   return view.all<Row>(sql, ...values).map((row) => ({
     ...row,
@@ -74,11 +76,7 @@ function select(view: View, where: string, ...values: readonly (string | number)
 export const findAppliedSet = (view: View, project: string, name: string): AppliedSetRecord | undefined =>
   select(view, 'p.name = ? AND s.name = ?', project, name)[0];
 
-/** Without its documents, for a caller that looks often. */
-export const holderOfSet = (view: View, id: number): Pick<AppliedSetRecord, 'nodeId' | 'operation'> | undefined =>
-  view.get('SELECT node_id AS nodeId, operation FROM applied_sets WHERE id = ?', id);
-
-export const setsLockedBy = (view: View, nodeId: number): AppliedSetRecord[] => select(view, 's.node_id = ?', nodeId);
+export const findAppliedSetById = (view: View, id: number): AppliedSetRecord | undefined => select(view, 's.id = ?', id)[0];
 
 /** @throws Fault `not-found` for the project, `forbidden` if it has too many sets */
 export function insertAppliedSet(tx: Tx, project: string, name: string): AppliedSetRecord {
@@ -92,14 +90,13 @@ export function insertAppliedSet(tx: Tx, project: string, name: string): Applied
     projectId,
     name,
   );
-  return { id, project, name, nodeId: null, operation: '', written: {}, checkpoints: {} };
+  return { id, project, name, written: {}, checkpoints: {} };
 }
 
-export function updateAppliedSet(tx: Tx, { id, nodeId, operation, written, checkpoints }: AppliedSetRecord): void {
-  const sql = 'UPDATE applied_sets SET node_id = ?, operation = ?, written = ?, checkpoints = ? WHERE id = ?';
-  tx.run(sql, nodeId, operation, JSON.stringify(written), JSON.stringify(checkpoints), id);
+export function updateAppliedSet(tx: Tx, { id, written, checkpoints }: AppliedSetRecord): void {
+  tx.run('UPDATE applied_sets SET written = ?, checkpoints = ? WHERE id = ?', JSON.stringify(written), JSON.stringify(checkpoints), id);
 }
 
-export function deleteAppliedSet(tx: Tx, id: number): void {
-  tx.run('DELETE FROM applied_sets WHERE id = ?', id);
+export function deleteSetIfEmpty(tx: Tx, id: number): void {
+  tx.run("DELETE FROM applied_sets WHERE id = ? AND written = '{}' AND checkpoints = '{}'", id);
 }

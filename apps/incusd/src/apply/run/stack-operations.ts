@@ -5,14 +5,14 @@ import type { ApplyChange, ApplyOutcome } from '@incus/api/server/apply.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Caller } from '../../access/caller.js';
-import { Settings } from '../../config/settings.js';
-import { asCaller } from '../../http/own-requests.js';
-import { Log } from '../../log.js';
+import { OwnRequests } from '../../http/own-requests.js';
 import { type Peers, PeersOf } from '../../member/peers.js';
 import type { Operation } from '../../operations/operation.js';
 import { OperationsService } from '../../operations/operations.service.js';
 import { nameOf } from '../core/object-names.js';
-import { type HeldSet, SetLocks } from './set-locks.js';
+import { type EventHub, EventHubOf } from '../../events/event-hub.js';
+import { warningsOf } from '../../operations/operation-warnings.js';
+import { watchInstance } from './instance-watch.js';
 
 const OUTPUT_LINES = 10;
 
@@ -27,6 +27,8 @@ export interface Run {
   readonly steps: ApplySteps;
   /** For the way back, which a cancel does not end. */
   readonly finalSteps: ApplySteps;
+  /** Both then end when `check` throws. */
+  readonly checkStepsWith: (check: () => void) => void;
   readonly made: (change: ApplyChange) => void;
   readonly note: (text: string) => void;
   readonly progress: (text: string) => void;
@@ -42,15 +44,12 @@ export interface RunSpec {
 
 /** Runs work on a set as an operation. */
 @Injectable()
-export class SetRuns {
-  private readonly held = new WeakMap<Operation, HeldSet>();
-
+export class StackOperations {
   constructor(
-    @Settings private readonly settings: Settings,
+    @Inject(OwnRequests) private readonly requests: OwnRequests,
     @PeersOf private readonly peers: Peers,
     @Inject(OperationsService) private readonly operations: OperationsService,
-    @Inject(SetLocks) private readonly locks: SetLocks,
-    @Log private readonly log: Log,
+    @EventHubOf private readonly events: EventHub,
   ) {}
 
   /** @throws Fault `invalid` while the cluster has members of an earlier release */
@@ -61,22 +60,19 @@ export class SetRuns {
   ): Operation {
     this.peers.gate.require('stacks', 'apply on the server');
     return this.operations.begin(asking, {
-      ...{ description, isConfidential, project, cancellable: true, outlastsDrain: true },
+      description,
+      isConfidential,
+      project,
+      cancellable: true,
+      outlastsDrain: true,
       // The operations that it begins wait for their slots.
       isAwaited: true,
       run: async (operation, signal) => {
-        const [made, notes]: [NonNullable<ApplyOutcome['made']>[number][], string[]] = [[], []];
-        const note = (text: string): void => void notes.push(text);
-        const caller = { ...asking, signal, warn: note };
-        const progress = (text: string): void => operation.updateMetadata({ apply_progress: text });
+        const made: NonNullable<ApplyOutcome['made']>[number][] = [];
+        const notes: string[] = [];
+        const run = this.runOf({ ...asking, signal }, operation, (text) => void notes.push(text));
         try {
-          await asCaller(this.settings.paths.socket, caller, (client) => {
-            const explain = (url: string): Promise<string> => lastOutput(client, url);
-            const steps = new ApplySteps(client, { explain, check: () => this.check(operation, signal) });
-            const finalSteps = new ApplySteps(client, { explain, check: () => this.held.get(operation)?.check() });
-            const record = (change: ApplyChange): void => void made.push({ ...nameOf(change), action: change.action });
-            return work({ caller, operation, client, steps, finalSteps, note, progress, made: record });
-          });
+          await work({ ...run, made: (change) => void made.push({ ...nameOf(change), action: change.action }) });
         } catch (error) {
           // The request that has failed was logged where it failed.
           throw error instanceof Fault ? error : new Fault('internal', messageOf(error), EVERYDAY, { cause: error });
@@ -87,21 +83,32 @@ export class SetRuns {
     });
   }
 
-  /** Waits for the lock of the set. */
-  async locked<T>({ caller, operation }: Run, set: string, work: (held: HeldSet) => Promise<T>): Promise<T> {
-    const held = await this.locks.take(caller.project, set, operation, caller.signal);
-    this.held.set(operation, held);
-    try {
-      return await work(held);
-    } finally {
-      this.held.delete(operation);
-      await held.release().catch((err: unknown) => this.log.warn({ err, set }, 'could not release a set; its next run takes it over'));
-    }
-  }
-
-  private check(operation: Operation, signal: AbortSignal): void {
-    if (signal.aborted) throw new Error('The run was cancelled');
-    this.held.get(operation)?.check();
+  runOf(asking: Caller, operation: Operation, note = warningsOf(operation)): Run {
+    const caller = { ...asking, warn: note };
+    const client = this.requests.clientOf(caller);
+    let checkWorkflow = (): void => undefined;
+    const stepsFor = (signal?: AbortSignal): ApplySteps =>
+      new ApplySteps(client, {
+        explain: (url) => lastOutput(client, url),
+        watch: (url) => watchInstance(this.events, url),
+        check() {
+          if (signal?.aborted === true) throw new Error('The run was cancelled');
+          checkWorkflow();
+        },
+      });
+    return {
+      caller,
+      operation,
+      client,
+      note,
+      steps: stepsFor(caller.signal),
+      finalSteps: stepsFor(),
+      checkStepsWith: (check) => void (checkWorkflow = check),
+      made: () => undefined,
+      progress(text) {
+        if (operation.render().metadata?.['apply_progress'] !== text) operation.updateMetadata({ apply_progress: text });
+      },
+    };
   }
 }
 

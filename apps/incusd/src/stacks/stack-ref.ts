@@ -1,0 +1,55 @@
+import { Fault, notFound } from '@incus/base/fault.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import {
+  type AppliedSetRecord,
+  type Checkpoint,
+  type Checkpoints,
+  findAppliedSet,
+} from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { hasStackFiles } from '@incus/db/repositories/projects/stack-revisions.repository.js';
+import type { HeldSet } from '../apply/run/held-set.js';
+import type { Caller } from '../access/caller.js';
+import { mayHandleFiles } from '../apply/core/file-rights.js';
+import { markPrefix } from '../apply/core/object-names.js';
+import { mayRequest } from '../apply/core/request-rights.js';
+import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
+
+/** The stack that a user has looked at. Its name may be that of a different one by the time the action has its turn. */
+export interface StackRef {
+  readonly set: string;
+  /** 0 for a stack of release 0.2.0, which has no row. */
+  readonly id: number;
+  /** Of the checkpoint that a rollback returns to. Empty: it has none. */
+  readonly snapshot: string;
+}
+
+/** @param seen What the client has sent. What it leaves out is as it is now. */
+export function stackRefOf(view: View, project: string, name: string, seen: Omit<StackRef, 'set'>): StackRef {
+  const set = STACK_SET_PREFIX + name;
+  const record = findAppliedSet(view, project, set);
+  const checkpoint = record && rollbackPointOf(record.checkpoints);
+  return { set, id: seen.id || stackIdOf(record), snapshot: seen.snapshot || (checkpoint?.snapshot ?? '') };
+}
+
+/** All, also those that the caller does not see. @throws Fault `not-found` if it sees neither one of them nor stored files */
+export function objectsOfStack(view: View, caller: Caller, name: string): SetObject[] {
+  const set = STACK_SET_PREFIX + name;
+  const objects = objectsOfSets(view, markPrefix(caller.project, set));
+  if (objects.some((one) => mayRequest(view, caller, 'GET', one))) return objects;
+  if (hasStackFiles(view, findAppliedSet(view, caller.project, set)?.id ?? 0) && mayHandleFiles(view, caller, set)) return objects;
+  throw notFound(`Stack ${quote(name)} not found`);
+}
+
+/** A row without records may last only as long as the workflow that has created it. */
+export const stackIdOf = (record: AppliedSetRecord | undefined): number =>
+  record === undefined || Object.keys(record.written).length === 0 ? 0 : record.id;
+
+export const rollbackPointOf = ({ open, last }: Checkpoints): Checkpoint | undefined => (open?.phase === 'taken' ? open : last);
+
+/** @throws Fault `precondition` */
+export function requireSameStack({ id }: StackRef, held: HeldSet): void {
+  if (id !== 0 && id !== held.record.id)
+    throw new Fault('precondition', 'Nothing was changed. The stack was deleted or replaced since you looked at it');
+}
