@@ -75,7 +75,15 @@ test('the client of that release still applies it', () => {
   expect(data()).toBe('named\nunnamed');
 });
 
+test('the server keeps the defaults of that release', () => {
+  ok('stack', 'down', 'shop');
+  ok('apply', '-f', file('2'));
+  ok('config', 'set', 'web', 'limits.cpu=1');
+  expect([[], ['--merge']].map((flags) => run('apply', '-f', file('2'), '--dry-run', ...flags).status)).toEqual([2, 0]);
+});
+
 test('it changes over to networks of its own with its data', () => {
+  ok('config', 'unset', 'apply.plain_names');
   ok('stack', 'down', 'shop');
   ok('apply', '-f', file('2'));
   expect(ok('exec', 'shop-db', '--', 'cat', '/data/rows', '/state/rows')).toBe('named\nunnamed');

@@ -118,7 +118,6 @@ ${more}volumes:
       .getByLabel('File ./db.env')
       .setInputFiles({ name: 'db.env', mimeType: 'text/plain', buffer: Buffer.from('PASSWORD=secret') });
     await admin.sees('Loaded, 15 B');
-    await admin.page.getByLabel('Remember it in this browser').check();
     await showPlan();
     await admin.submit();
     await answers(port, 'one hello');
@@ -181,11 +180,11 @@ ${more}volumes:
     await becomes('shop', 'Running');
   });
 
-  test('after a reload, the browser has only the app that it was asked to remember', async () => {
+  test('after a reload, the editor has the files of each app', async () => {
     await admin.go('/apps/shop/edit');
     expect(await admin.page.getByLabel('compose.yaml').inputValue()).toBe(compose());
     await admin.go('/apps/blog/edit');
-    await admin.sees('This browser does not have the Compose file');
+    expect(await admin.page.getByLabel('compose.yaml').inputValue()).toContain(`image: ${host}/`);
     await admin.go('/apps/shop');
   });
 

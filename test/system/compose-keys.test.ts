@@ -1,6 +1,6 @@
 /** The effect of each key of a Compose file, in running containers from a local registry. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
@@ -326,4 +326,35 @@ services:
     const hasEnded = (): boolean => ok('config', 'get', 'life-failing', 'volatile.last_state.exit_status') === '1';
     await until(() => starts('failing') === before + 2 && hasEnded(), 30_000, 'two restarts');
   });
+});
+
+test('a stack is edited, and comes up again, without its files', () => {
+  const compose = `services:
+  web:
+    image: \${BOX}
+    stop_signal: SIGKILL
+    env_file: web.env
+    environment: { FROM_SHELL: $GREETING }
+    secrets: [key]
+    volumes: ["data:/data", "../shared:/shared"]
+secrets: { key: { file: key.txt } }
+volumes: { data: }
+`;
+  const stack = (args: string[], input?: string): string =>
+    daemon.ok(['stack', ...args], { client: 'ours', input, env: { GREETING: 'other' } });
+  const seen = (): string => inside('kept-web', 'echo $COLOR $FROM_SHELL $(cat /run/secrets/key /shared/note)');
+  apply('kept', { 'compose.yaml': compose, 'web.env': 'COLOR=red\r\n', 'key.txt': 'key\n' }, '--dry-run');
+  daemon.ok(['apply', '-f', pathOf('kept')], { client: 'ours', env: { GREETING: 'hello', UNRELATED: 'private' } });
+  rmSync(pathOf('kept'), { recursive: true });
+  writeFileSync(pathOf('shared/note'), 'note');
+  expect(ok('query', '/1.0/x-stacks/kept/revisions/1')).not.toContain('private');
+  expect(stack(['cat', 'kept'])).toBe(compose);
+  stack(['up', 'kept', '--dry-run']);
+  stack(['edit', 'kept', 'web.env'], 'COLOR=blue\n');
+  expect(seen()).toBe('blue hello key note');
+  expect(() => stack(['edit', 'kept'], compose.replace('key.txt', pathOf('shared/note')))).toThrow('Only the stored files are read');
+  stack(['down', 'kept']);
+  stack(['up', 'kept', '--revision', '1']);
+  expect(seen()).toBe('red hello key note');
+  expect(stack(['history', 'kept', '-f', 'csv']).match(/^\d/gm)).toEqual(['3', '2', '1']);
 });

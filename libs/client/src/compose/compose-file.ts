@@ -1,11 +1,13 @@
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import type { Input } from './described.js';
 import { setName } from './set-name.js';
-import type { YamlSource, YamlValue } from './yaml-value.js';
+import { type YamlSource, yamlSources, YamlValue } from './yaml-value.js';
 import type { ComposeFiles } from './load/files.js';
 import { type LoadOptions, loadProject } from './load/project.js';
 import type { ComposeServer } from './translate/stack.js';
 import { Translation } from './translate/translation.js';
+import { SourceRecorder } from './source-recorder.js';
+import type { StoredFiles } from './stored-files.js';
 
 export const isCompose = (root: YamlValue): boolean =>
   root.kind === 'map' && ['services', 'include'].some((key) => root.entries().has(key)) && !root.entries().has('kind');
@@ -14,17 +16,31 @@ export const isCompose = (root: YamlValue): boolean =>
 export async function readCompose(
   sources: readonly YamlSource[],
   options: LoadOptions,
-  files: ComposeFiles,
+  given: ComposeFiles,
   server: ComposeServer,
 ): Promise<Input> {
+  const files = new SourceRecorder(given);
   const project = loadProject(sources, options, files);
   // A set of an earlier release keeps its name, which can have characters that Compose drops.
   const former = options.name || project.givenName || setName(options.directory.replace(/^.*[/\\]/, '')).toLowerCase();
   if (former === '' || (project.name === '' && options.name === ''))
     throw new Error('The stack has no usable name. Give it one with --set');
   const formerLayout = await server.layoutOf(former);
-  const name = formerLayout.own_networks ? options.name || project.name : former;
-  const layout = name === former ? formerLayout : await server.layoutOf(name);
+  const usual = options.name || project.name;
+  const usualLayout = usual === former ? formerLayout : await server.layoutOf(usual);
+  const isFormer = !formerLayout.own_networks && (formerLayout.exists === true || usualLayout.exists !== true);
+  const name = isFormer ? former : usual;
+  const layout = isFormer ? formerLayout : usualLayout;
+  const described = await new Translation({ ...project, name, layout, server, files }).objects();
+  const source = files.sourceOf(sources, options, project.usedVariables ?? new Set(), server.isLocal);
   // Documents in the same directory are a different set, which pruning this one must leave alone.
-  return { set: STACK_SET_PREFIX + name, described: await new Translation({ ...project, name, layout, server, files }).objects() };
+  return { set: STACK_SET_PREFIX + name, described, source };
+}
+
+/** Translates files as the client that stored them did. @throws Error that names the file and the line */
+export async function readStoredCompose(name: string, files: StoredFiles, server: ComposeServer): Promise<Input> {
+  const { compose, directory, profiles, environment_files: environmentFiles, on_server: isLocal } = files.source;
+  const sources = compose.flatMap((file) => yamlSources(file.name, file.text));
+  if (!sources.some((source) => isCompose(YamlValue.of(source)))) throw new Error('This is not a Compose file: it has no "services"');
+  return readCompose(sources, { directory, name, profiles, environmentFiles }, files, { ...server, isLocal });
 }

@@ -1,4 +1,5 @@
 import { type ApplyMessage, type ApplyObject, applyTitle } from '@incus/api/server/apply.js';
+import type { StackSource } from '@incus/api/server/stack-source.js';
 import type { YamlValue } from './yaml-value.js';
 
 /** An object, and where its description begins. */
@@ -11,6 +12,8 @@ export interface Input {
   /** Empty: the input has no single name. */
   readonly set: string;
   readonly described: readonly Described[];
+  /** The files of a stack, for the server to keep. */
+  readonly source?: StackSource;
 }
 
 /** The errors of a plan, each with the file and the line of its object. */

@@ -14,6 +14,8 @@ import { quote } from '@incus/api/values/go-text.js';
 export interface YamlSource {
   readonly file: string;
   readonly document: YamlDocument;
+  /** Of the whole file. */
+  readonly text?: string;
   /** Where the relative paths in it begin. */
   readonly directory?: string;
 }
@@ -21,7 +23,7 @@ export interface YamlSource {
 /** @throws Error that names the file and the line */
 export function yamlSources(file: string, text: string): YamlSource[] {
   try {
-    return parseYamlDocuments(text).map((document) => ({ file, document }));
+    return parseYamlDocuments(text).map((document) => ({ file, document, text }));
   } catch (error) {
     throw new Error(`${file}: ${messageOf(error)}`, { cause: error });
   }

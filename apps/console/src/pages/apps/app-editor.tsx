@@ -9,9 +9,9 @@ import { Notice, Problem } from '../../ui/notice.js';
 import { Card } from '../../ui/page.js';
 import { ComposeFields } from './compose-fields.js';
 import { DeployDialog } from './deploy-dialog.js';
-import { useDraft, useDrafts } from './draft.js';
+import { type Draft, useDraft } from './draft.js';
 import { ImageFields } from './image-fields.js';
-import { filesOf, planOf } from './planning.js';
+import { planOf } from './planning.js';
 
 const SOURCES = [
   { value: 'image', label: 'One image' },
@@ -21,19 +21,19 @@ const SOURCES = [
 /** Of a problem in the Compose file, which the form does not show. */
 const PLACE = /compose\.yaml:\d+: (services\.[\w-]+\.?)?/g;
 
-/** @param app Empty for a new one. */
-export function AppEditor({ app }: { readonly app: string }): ReactNode {
+/** @param initial It has no name for a new app. */
+export function AppEditor({ initial }: { readonly initial: Draft }): ReactNode {
   const session = useSession();
-  const drafts = useDrafts();
-  const [isUnknown] = useState(app !== '' && drafts.get(app) === undefined);
-  const [draft, change] = useDraft(app);
+  const app = initial.name;
+  const [draft, changeWith] = useDraft(initial);
+  const change = (fields: Partial<Draft>): void => changeWith(() => fields);
   const [prune, setPrune] = useState(false);
   const [missing, setMissing] = useState<readonly string[]>([]);
-  const nameInFile = draft.source === 'compose' ? /^name: *["']?([a-z0-9][\w-]*)["']? *$/m.exec(draft.compose)?.[1] : undefined;
+  const nameInFile =
+    draft.source === 'compose' ? /^name: *["']?([a-z0-9][\w-]*)["']? *$/m.exec(draft.files.compose[0]?.text ?? '')?.[1] : undefined;
   const review = useAction(async () => {
     const named = { ...draft, name: draft.name || (nameInFile ?? '') };
-    const files = filesOf(named);
-    const planned = await planOf(named, files, prune, session).finally(() => setMissing([...files.missing]));
+    const planned = await planOf(named, prune, session, setMissing);
     openDialog(<DeployDialog draft={named} planned={planned} isNew={app === ''} />);
   });
   const submit = (event: FormEvent): void => {
@@ -42,15 +42,13 @@ export function AppEditor({ app }: { readonly app: string }): ReactNode {
   };
   return (
     <form className="stack app-editor" onSubmit={submit}>
-      {app !== '' && !isUnknown && (
-        <Notice>
-          This is what this browser last had for the name {app}. If the app was changed or replaced elsewhere, the plan shows that.
-        </Notice>
-      )}
-      {isUnknown && (
-        <Notice>
-          This browser does not have the Compose file of this app, and the server keeps none. Give the whole app again. The plan then shows
-          what would change.
+      {draft.revision !== initial.revision && (
+        <Notice tone="warning">
+          The app was deployed or rolled back since you began this edit.
+          <div className="row">
+            <Button onClick={() => change(initial)}>Load the present files</Button>
+            <Button onClick={() => change({ revision: initial.revision })}>Keep my edit</Button>
+          </div>
         </Notice>
       )}
       <Card>
@@ -79,7 +77,7 @@ export function AppEditor({ app }: { readonly app: string }): ReactNode {
         {draft.source === 'image' ? (
           <ImageFields form={draft.form} onChange={(fields) => change({ form: { ...draft.form, ...fields } })} />
         ) : (
-          <ComposeFields draft={draft} missing={missing} onChange={change} />
+          <ComposeFields source={draft.files} missing={missing} onChange={(edit) => changeWith(({ files }) => ({ files: edit(files) }))} />
         )}
         {app !== '' && (
           <Checkbox
@@ -89,12 +87,6 @@ export function AppEditor({ app }: { readonly app: string }): ReactNode {
             onChange={setPrune}
           />
         )}
-        <Checkbox
-          label="Remember it in this browser, to edit it later"
-          hint="The server keeps no Compose file. The browser stores it unencrypted, with its variables, until you choose Log out or delete the site's data."
-          value={draft.isRemembered}
-          onChange={(isRemembered) => change({ isRemembered })}
-        />
         <div className="save-bar">
           <Problem error={review.error && (draft.source === 'image' ? review.error.message.replace(PLACE, '') : review.error)} />
           <div className="row">

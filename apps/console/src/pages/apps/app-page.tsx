@@ -11,12 +11,12 @@ import { Card, Page } from '../../ui/page.js';
 import { Table } from '../../ui/table.js';
 import { Facts, None, Status, Time } from '../../ui/values.js';
 import { ObjectPage, Sections } from '../objects/object-page.js';
-import { AppEditor } from './app-editor.js';
 import { AppLogs } from './app-logs.js';
 import { StackButtons } from './stack-actions.js';
 import { Ports, StackStatus } from './stack-values.js';
 import { APPS, useStack } from './stacks.js';
 import './apps.css';
+import { StoredAppEditor } from './stored-app-editor.js';
 
 export function AppPage(): ReactNode {
   const { name, tab } = usePathParameters('name', 'tab');
@@ -34,7 +34,8 @@ export function AppPage(): ReactNode {
         >
           {stack.status === 'Interrupted' && (
             <Notice tone="bad">
-              An update or its rollback has not ended. Roll back, or deploy the app again to keep the present data.
+              An update, a rollback or a move has not ended. If the server does not recover it, roll back, move the app, or deploy it again
+              to keep the present data.
             </Notice>
           )}
           <Sections
@@ -43,7 +44,7 @@ export function AppPage(): ReactNode {
             tabs={[
               { id: '', title: 'Services', content: <Services stack={stack} /> },
               { id: 'logs', title: 'Logs', isHidden: !may('instance', 'can_access_console'), content: <AppLogs stack={stack} /> },
-              { id: 'edit', title: 'Edit', isHidden: !may('instance', 'can_edit'), content: <AppEditor app={name} /> },
+              { id: 'edit', title: 'Edit', isHidden: !may('instance', 'can_edit'), content: <StoredAppEditor stack={stack} /> },
             ]}
           />
         </Page>

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
-import { BrowserFiles } from './browser-files.js';
+import { EMPTY_SOURCE, StoredFiles } from '@incus/client/compose/stored-files.js';
 import { publishedPort } from './published-port.js';
 import { sha256 } from './sha256.js';
 
@@ -16,7 +16,7 @@ test.each([
   ['./a', '/etc/../x', '/x'],
   ['.', '~/x', '~/x'],
 ])('in %s, the path %s is %s', (directory, path, resolved) => {
-  expect(new BrowserFiles(new Map()).resolve(directory, path)).toBe(resolved);
+  expect(new StoredFiles(EMPTY_SOURCE).resolve(directory, path)).toBe(resolved);
 });
 
 test.each([

@@ -19,11 +19,16 @@ interface DeployProps {
   readonly isNew: boolean;
 }
 
-export function DeployDialog({ draft, planned: { text, post, plan, warnings }, isNew }: DeployProps): ReactNode {
+export function DeployDialog({ draft, planned: { text, source, post, plan, warnings }, isNew }: DeployProps): ReactNode {
   const { name } = draft;
   const { project } = useSession();
   const [navigate, drafts] = [useNavigate(), useDrafts()];
-  const body: ApplyRunPost = { ...post, discard: plan.changes.filter((change) => change.deletes_data).map(applyTitle) };
+  const body: ApplyRunPost = {
+    ...post,
+    source,
+    revision: draft.revision,
+    discard: plan.changes.filter((change) => change.deletes_data).map(applyTitle),
+  };
   const losesData = body.discard.length > 0;
   const exists = plan.unchanged > 0 || plan.changes.some(({ action }) => action !== 'create');
   const deploy = async (): Promise<void> => {
@@ -33,9 +38,9 @@ export function DeployDialog({ draft, planned: { text, post, plan, warnings }, i
       link,
       onSuccess(operation) {
         reportOutcome(operation);
-        drafts.keep(draft);
+        if (source !== null && (isNew || drafts.get(name)?.files === draft.files)) drafts.forget(name);
         // After a failure, "New app" still has the draft.
-        if (isNew && drafts.get('')?.form === draft.form && drafts.get('')?.compose === draft.compose) drafts.forget('');
+        if (isNew && drafts.get('')?.form === draft.form && drafts.get('')?.files === draft.files) drafts.forget('');
       },
     });
     navigate(isNew ? APPS.to : link);

@@ -1,5 +1,7 @@
 import { useRef, useState } from 'react';
 import { formatYaml } from '@incus/base/yaml-text.js';
+import type { StackSource } from '@incus/api/server/stack-source.js';
+import { EMPTY_SOURCE, withFile } from '@incus/client/compose/stored-files.js';
 import { useSession } from '../../api/session.js';
 import { UNTIL_LOGOUT } from '../../api/login.js';
 
@@ -21,17 +23,16 @@ export interface Draft {
   readonly name: string;
   readonly source: 'image' | 'compose';
   readonly form: ImageForm;
-  readonly compose: string;
-  /** The text of `.env`. */
-  readonly variables: string;
-  /** Other files that the Compose file names, by their paths. */
-  readonly files: ReadonlyMap<string, Uint8Array>;
-  /** The browser stores it when it is deployed, except `files`. */
-  readonly isRemembered: boolean;
+  readonly files: StackSource;
+  /** The newest revision of the app when the draft began. 0: it had none. */
+  readonly revision: number;
 }
 
-const EMPTY_DRAFT: Draft = {
-  ...{ name: '', source: 'image', compose: '', variables: '', files: new Map(), isRemembered: false },
+export const EMPTY_DRAFT: Draft = {
+  name: '',
+  source: 'image',
+  files: { ...EMPTY_SOURCE, compose: [{ name: 'compose.yaml', text: '' }] },
+  revision: 0,
   form: { image: '', command: '', ports: [], variables: [], volumes: [], restarts: true },
 };
 
@@ -58,34 +59,38 @@ export function composeOf({ image, command, ports, variables, volumes, restarts 
   });
 }
 
-/** They have passwords, so they are in memory only, unless the user asks for more. */
+/** They have passwords, so they are in memory only. */
 const drafts = new Map<string, Draft>();
 
 /** By the name of their app. That of a new app has the empty name. */
 interface Drafts {
   get(app: string): Draft | undefined;
   set(app: string, draft: Draft): void;
-  /** For a draft that is deployed: also stores it in the browser, or removes it there. */
-  keep(draft: Draft): void;
+  /** What release 0.3.0 has stored in this browser. */
+  remembered(app: string): Draft | undefined;
   forget(app: string): void;
+}
+
+function parseRemembered(text: string): Draft {
+  const { compose, variables, ...rest } = JSON.parse(text) as Pick<Draft, 'source' | 'form'> & Record<'compose' | 'variables', string>;
+  const files = withFile(
+    { ...EMPTY_SOURCE, compose: [{ name: 'compose.yaml', text: compose }] },
+    './.env',
+    new TextEncoder().encode(variables),
+  );
+  return { ...EMPTY_DRAFT, ...rest, files };
 }
 
 /** Those of this user. @param inProject If not the current one. */
 export function useDrafts(inProject?: string): Drafts {
   const { server, project } = useSession();
   const keyOf = (app: string): string => `${UNTIL_LOGOUT}app.${JSON.stringify([server.auth_user_name, inProject ?? project, app])}`;
-  const stored = (app: string): Draft | undefined => {
-    const text = localStorage.getItem(keyOf(app));
-    return text === null ? undefined : { ...EMPTY_DRAFT, ...(JSON.parse(text) as Partial<Draft>) };
-  };
   return {
-    get: (app) => drafts.get(keyOf(app)) ?? stored(app),
+    get: (app) => drafts.get(keyOf(app)),
     set: (app, draft) => void drafts.set(keyOf(app), draft),
-    keep(draft) {
-      const key = keyOf(draft.name);
-      drafts.set(key, draft);
-      if (draft.isRemembered) localStorage.setItem(key, JSON.stringify({ ...draft, files: undefined }));
-      else localStorage.removeItem(key);
+    remembered(app) {
+      const text = localStorage.getItem(keyOf(app));
+      return text === null ? undefined : parseRemembered(text);
     },
     forget(app) {
       drafts.delete(keyOf(app));
@@ -94,17 +99,17 @@ export function useDrafts(inProject?: string): Drafts {
   };
 }
 
+export type ChangeDraft = (fieldsOf: (draft: Draft) => Partial<Draft>) => void;
+
 /** It outlives its page. */
-export function useDraft(app: string): readonly [Draft, (fields: Partial<Draft>) => void] {
+export function useDraft(initial: Draft): readonly [Draft, ChangeDraft] {
   const kept = useDrafts();
-  const [draft, setDraft] = useState<Draft>(
-    () => kept.get(app) ?? (app === '' ? EMPTY_DRAFT : { ...EMPTY_DRAFT, name: app, source: 'compose' }),
-  );
+  const [draft, setDraft] = useState<Draft>(() => kept.get(initial.name) ?? initial);
   // A file may arrive after further typing.
   const latest = useRef(draft);
-  const change = (fields: Partial<Draft>): void => {
-    latest.current = { ...latest.current, ...fields };
-    kept.set(app, latest.current);
+  const change: ChangeDraft = (fieldsOf) => {
+    latest.current = { ...latest.current, ...fieldsOf(latest.current) };
+    kept.set(initial.name, latest.current);
     setDraft(latest.current);
   };
   return [draft, change];

@@ -3,9 +3,10 @@ import { Page } from '../../ui/page.js';
 import { AppEditor } from './app-editor.js';
 import { APPS } from './stacks.js';
 import './apps.css';
+import { EMPTY_DRAFT } from './draft.js';
 
 export const NewAppPage = (): ReactNode => (
   <Page title="New app" parent={APPS} manual="instances/compose">
-    <AppEditor app="" />
+    <AppEditor initial={EMPTY_DRAFT} />
   </Page>
 );

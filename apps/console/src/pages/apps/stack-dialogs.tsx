@@ -28,14 +28,19 @@ const serviceNames = ({ services }: Stack): string => services.map(({ name }) =>
 
 /** Starts an action as a task of the tray. @param verb For its title. */
 export const act = (stack: Stack, post: StackPost, verb: string): Promise<void> =>
-  startOperation('POST', stackUrl(stack), post, {
-    title: `${verb} ${stack.name}`,
-    link: appPage(stack),
-    onSuccess(operation) {
-      const { made = [] } = reportOutcome(operation);
-      if (post.action === 'update' && made.length === 0) notify(`All images of ${stack.name} are the newest`);
+  startOperation(
+    'POST',
+    stackUrl(stack),
+    { ...post, id: stack.id },
+    {
+      title: `${verb} ${stack.name}`,
+      link: appPage(stack),
+      onSuccess(operation) {
+        const { made = [] } = reportOutcome(operation);
+        if (post.action === 'update' && made.length === 0) notify(`All images of ${stack.name} are the newest`);
+      },
     },
-  });
+  );
 
 export const StopStack = ({ stack }: StackProps): ReactNode => (
   <FormDialog
@@ -78,7 +83,7 @@ export const RollBack = ({ stack, checkpoint }: StackProps & { readonly checkpoi
       checkpoint.added.length > 0 && `the services that the update added: ${checkpoint.added.join(', ')}`,
     ]}
     command={commandOf('rollback', stack)}
-    onSubmit={() => act(stack, { action: 'rollback' }, 'Roll back')}
+    onSubmit={() => act(stack, { action: 'rollback', snapshot: checkpoint.snapshot }, 'Roll back')}
   >
     <p className="muted">All services stop for this. What the volumes have now is kept as a snapshot, until you delete it.</p>
   </ConfirmDialog>
@@ -113,6 +118,7 @@ export function TakeDown({ stack }: StackProps): ReactNode {
   const { name, project, volumes } = stack;
   const [navigate, drafts] = [useNavigate(), useDrafts(project)];
   const [withVolumes, setWithVolumes] = useState(false);
+  const kept = [...volumes, ...(stack.revisions?.some(({ has_source }) => has_source) ? ['its files'] : [])];
   // Taking a stack down applies it without objects.
   const body: ApplyPost = { set: STACK_SET_PREFIX + name, prune: true, merge: true, objects: [] };
   const plan = useQuery({
@@ -124,12 +130,12 @@ export function TakeDown({ stack }: StackProps): ReactNode {
   const isMeant = ({ kind }: { readonly kind: string }): boolean => withVolumes || kind !== 'volume';
   const [changes, errors] = [plan.data?.changes.filter(isMeant) ?? [], plan.data?.errors.filter(isMeant) ?? []];
   const takeDown = async (): Promise<void> => {
-    const url = stackUrl(stack, { volumes: withVolumes ? 'true' : undefined });
+    const url = stackUrl(stack, { volumes: withVolumes ? 'true' : undefined, 'stack-id': stack.id });
     await startOperation('DELETE', url, undefined, {
       title: `Take down ${name}`,
       onSuccess(operation) {
         reportOutcome(operation);
-        if (withVolumes || volumes.length === 0) drafts.forget(name);
+        if (withVolumes || kept.length === 0) drafts.forget(name);
       },
     });
     navigate(APPS.to);
@@ -140,7 +146,7 @@ export function TakeDown({ stack }: StackProps): ReactNode {
       submitLabel="Take down"
       isDanger
       typed={withVolumes ? name : undefined}
-      isIncomplete={changes.length === 0 || errors.length > 0}
+      isIncomplete={plan.data === undefined || (changes.length === 0 && !withVolumes) || errors.length > 0}
       command={commandOf('down', stack, withVolumes && '--volumes')}
       onSubmit={takeDown}
     >
@@ -150,10 +156,10 @@ export function TakeDown({ stack }: StackProps): ReactNode {
           Cannot delete {applyTitle(error)}: {error.message}
         </Notice>
       ))}
-      {volumes.length > 0 && (
+      {kept.length > 0 && (
         <Checkbox
-          label="Delete the volumes too"
-          hint={`Otherwise these stay for the next deployment: ${volumes.join(', ')}.`}
+          label={volumes.length > 0 ? 'Delete the volumes too' : 'Delete its files too'}
+          hint={`Otherwise these stay for the next deployment: ${kept.join(', ')}.`}
           value={withVolumes}
           onChange={setWithVolumes}
         />

@@ -3,47 +3,32 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import type { RepositoryBackup, RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
 import { appendQuery, path } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
-import { request } from '../../api/requests.js';
 import { flag, incus, projectFlag } from '../../text/commands.js';
-import { formatTime, messageOf } from '../../text/format.js';
-import { startTask, type TaskContext } from '../../tray/tasks.js';
+import { formatTime } from '../../text/format.js';
 import { ConfirmDialog } from '../../ui/dialog.js';
 import { Notice, Problem } from '../../ui/notice.js';
 import { startOperation } from '../objects/operation-task.js';
+import { useSession } from '../../api/session.js';
 import { type BackupProps, backupUrl, shortId, subjectWord } from './backups.js';
 
-const SHUTDOWN_SECONDS = 120;
 const BODY: RepositoryBackupRestorePost = { name: '', pool: '', in_place: true };
 
 /** Replaces the data of the instance or volume that the backup was made of. A running instance is stopped for that time. */
 export function RestoreInPlace({ owner, ...props }: BackupProps & { readonly owner: NonNullable<RepositoryBackup['owner']> }): ReactNode {
   const [{ backup, repository }, { name, project }] = [props, owner];
   const isVolume = backup.type === 'custom';
-  const instanceUrl = (rest = ''): string => appendQuery(`${path`/1.0/instances/${name}`}${rest}`, { project });
-  const instance = useApi<Instance>(isVolume ? undefined : instanceUrl());
+  const instance = useApi<Instance>(isVolume ? undefined : appendQuery(path`/1.0/instances/${name}`, { project }));
   const runs = instance.data !== undefined && instance.data.status !== 'Stopped';
   const isDoomed = runs && instance.data?.ephemeral === true;
   const [url, title] = [backupUrl(props, '/restore', { project }), `Restore ${name} in place`];
   const link = isVolume ? undefined : appendQuery(path`/instances/${name}`, { project });
-  const whileStopped = async ({ progress, signal }: TaskContext): Promise<void> => {
-    const start = (): Promise<unknown> => request('PUT', instanceUrl('/state'), { action: 'start' }, { onProgress: progress });
-    await request('PUT', instanceUrl('/state'), { action: 'stop', timeout: SHUTDOWN_SECONDS }, { onProgress: progress });
-    try {
-      await request('POST', url, BODY, { onProgress: progress, signal });
-    } catch (error) {
-      // A restore that fails has changed nothing.
-      await start().catch((second: unknown) => {
-        throw new Error(`${messageOf(error)}\nInstance "${name}" did not start again: ${messageOf(second)}`);
-      });
-      throw error;
-    }
-    await start();
-  };
+  const canRestart = useSession().server.api_extensions.includes('x_backup_restore_restart');
   const volumes = (backup.volumes ?? []).map((volume) => `${volume.pool}/${volume.name}`).join(', ');
   const restore = incus(
     ['backup', 'restore', repository],
     subjectWord({ ...backup, ...owner }),
     '--in-place',
+    runs && '--restart',
     flag('id', shortId(backup)),
     projectFlag(project),
   );
@@ -52,15 +37,13 @@ export function RestoreInPlace({ owner, ...props }: BackupProps & { readonly own
       title={title}
       submitLabel="Restore"
       typed={name}
-      isIncomplete={(!isVolume && instance.data === undefined) || isDoomed}
+      isIncomplete={(!isVolume && instance.data === undefined) || isDoomed || (runs && !canRestart)}
       loses={[
         `all changes to the ${isVolume ? 'data' : 'files and the configuration'} of ${name} since ${formatTime(backup.created_at)}`,
         volumes !== '' && `the changes since then to ${volumes}, except volumes that other instances use too`,
       ]}
-      command={runs ? [incus('stop', name, projectFlag(project)), restore, incus('start', name, projectFlag(project))] : restore}
-      onSubmit={async () =>
-        runs ? void startTask({ title, link, run: whileStopped }) : startOperation('POST', url, BODY, { title, link })
-      }
+      command={restore}
+      onSubmit={() => startOperation('POST', url, { ...BODY, restart: runs }, { title, link })}
     >
       <p className="muted">
         Its snapshots and its backup schedule stay. The pool needs space for a second copy until the restore ends.
@@ -69,7 +52,11 @@ export function RestoreInPlace({ owner, ...props }: BackupProps & { readonly own
       <Problem error={instance.error} />
       {isDoomed && <Notice tone="warning">{name} is ephemeral, so a stop would delete it. Restore it under a new name.</Notice>}
       {runs && !isDoomed && (
-        <Notice tone="warning">{name} is shut down first, and started again afterwards. Keep this tab open until then.</Notice>
+        <Notice tone="warning">
+          {canRestart
+            ? `${name} is shut down first, and started again afterwards.`
+            : `Stop ${name} first, or finish the upgrade of the cluster.`}
+        </Notice>
       )}
     </ConfirmDialog>
   );

@@ -45,6 +45,7 @@ incus backup restore offsite --bucket default/photos
     volume: volumeFlag,
     bucket: bucketFlag,
     'in-place': boolFlag('Replace the data of the existing instance or volume'),
+    restart: boolFlag('With --in-place: stop a running instance first, and start it again'),
     storage: textFlag('Storage pool to restore to', { short: 's' }),
     config: listFlag('Config key/value to apply to the restored instance', 'c'),
     device: listFlag('New key/value to apply to a specific device', 'd'),
@@ -59,6 +60,7 @@ incus backup restore offsite --bucket default/photos
     const name = args[isNamedByFlag ? 1 : 2] ?? '';
     if (flags['in-place'] && name + flags.storage + flags.target + flags['target-project'] !== '')
       throw new Error('--in-place takes no new name, --storage, --target or --target-project');
+    if (flags.restart && !flags['in-place']) throw new Error('--restart needs --in-place');
     const repository = await locate(REPOSITORY, cli, args);
     const backup = await chooseBackup(repository, subject, flags);
     const client = repository.client.useProject(flags['target-project'] || repository.client.project).useTarget(flags.target);
@@ -68,6 +70,10 @@ incus backup restore offsite --bucket default/photos
       if (backup.owner?.name !== subject.name)
         throw new Error(`Backup ${shortId(backup)} is not one of the present ${subjectText(subject)}. Restore it under a new name`);
       Object.assign(body, { name: '', in_place: true });
+    }
+    if (flags.restart) {
+      await client.requireExtension('x_backup_restore_restart');
+      body.restart = true;
     }
     if (flags.config ?? flags.device) {
       await client.requireExtension('x_backup_restore_overrides');

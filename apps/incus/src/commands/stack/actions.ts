@@ -9,9 +9,14 @@ import { namedStack, STACK_USAGE } from './named-stack.js';
 
 const COMMON = { usage: STACK_USAGE, arity: [1, 1] } as const;
 
-async function act(cli: Cli, argument: string | undefined, action: StackPost['action'], member = ''): Promise<number> {
+async function act(
+  cli: Cli,
+  argument: string | undefined,
+  action: StackPost['action'],
+  fields: Omit<StackPost, 'action'> = {},
+): Promise<number> {
   const { client, url } = await namedStack(cli, argument);
-  return runOnSet(cli, client, { method: 'POST', url, body: { action, member } });
+  return runOnSet(cli, client, { method: 'POST', url, body: { action, ...fields } });
 }
 
 export const start = command({
@@ -49,12 +54,12 @@ export const rollback = command({
 What the volumes have now is kept as a snapshot. Services that the update has added are deleted.`,
   flags: { yes: boolFlag('Roll back without asking', 'y') },
   async run({ cli, args, flags }) {
-    const { checkpoint } = await (await namedStack(cli, args[0])).read();
+    const { id, checkpoint } = await (await namedStack(cli, args[0])).read();
     if (checkpoint !== null && !flags.yes) {
       const added = checkpoint.added.length === 0 ? '' : `, without ${checkpoint.added.join(', ')}`;
       confirm('This takes', 'Take', `the stack and its data back to ${localDate(checkpoint.created_at)}${added}`);
     }
-    await act(cli, args[0], 'rollback');
+    await act(cli, args[0], 'rollback', { id, snapshot: checkpoint?.snapshot });
   },
 });
 
@@ -65,7 +70,7 @@ export const move = command({
   flags: { target: textFlag('Cluster member name') },
   async run({ cli, args, flags }) {
     if (flags.target === '') throw new Error('Name the cluster member with --target');
-    await act(cli, args[0], 'move', flags.target);
+    await act(cli, args[0], 'move', { member: flags.target });
   },
 });
 
@@ -75,12 +80,17 @@ export const down = command({
   short: 'Delete the services and networks of a stack',
   long: `Delete the services and networks of a stack
 
-Its volumes stay, and the next apply of the file uses them again.`,
-  flags: { volumes: boolFlag('Delete its volumes too'), yes: boolFlag('Delete the volumes without asking', 'y') },
+Its volumes and stored files stay, and the next apply or "incus stack up" uses them again.`,
+  flags: { volumes: boolFlag('Delete its volumes and stored files too'), yes: boolFlag('Delete the volumes without asking', 'y') },
   async run({ cli, args, flags }) {
     const { client, url, read } = await namedStack(cli, args[0]);
-    const volumes = flags.volumes && !flags.yes ? (await read()).volumes : [];
+    const seen = flags.volumes && !flags.yes ? await read() : undefined;
+    const volumes = seen?.volumes ?? [];
     if (volumes.length > 0) confirm('This deletes', 'Delete', `the data of ${volumes.join(', ')}`);
-    await runOnSet(cli, client, { method: 'DELETE', url, options: { query: { volumes: flags.volumes ? 'true' : undefined } } });
+    await runOnSet(cli, client, {
+      method: 'DELETE',
+      url,
+      options: { query: { volumes: flags.volumes ? 'true' : undefined, 'stack-id': seen?.id } },
+    });
   },
 });

@@ -2,6 +2,7 @@ import { group } from '../../cli/command.js';
 import { down, move, rollback, start, stop, update } from './actions.js';
 import { list, show } from './list.js';
 import { logs } from './logs.js';
+import { cat, edit, history, up } from './source.js';
 
 export const stack = group({
   name: 'stack',
@@ -9,5 +10,5 @@ export const stack = group({
   long: `Manage the stacks of Compose files
 
 "incus apply -f compose.yaml" creates or changes a stack.`,
-  commands: [down, list, logs, move, rollback, show, start, stop, update],
+  commands: [cat, down, edit, history, list, logs, move, rollback, show, start, stop, up, update],
 });

@@ -26,6 +26,7 @@ export interface Project {
   /** Has only the services of the active profiles. */
   readonly root: YamlValue;
   readonly inactiveServices: ReadonlySet<string>;
+  readonly usedVariables?: ReadonlySet<string>;
 }
 
 const RESOURCES = ['services', 'volumes', 'networks', 'secrets', 'configs'];
@@ -164,5 +165,5 @@ export function loadProject(sources: readonly YamlSource[], options: LoadOptions
   if (variables.unset.size > 0)
     files.warn(`${sources[0]?.file}: these variables are not set, and count as empty: ${[...variables.unset].join(', ')}`);
   const inactiveServices = new Set([...all.entries().keys()].filter((key) => !services.entries().has(key)));
-  return { name, givenName, root: withField(root, 'services', services), inactiveServices };
+  return { name, givenName, root: withField(root, 'services', services), inactiveServices, usedVariables: variables.used };
 }

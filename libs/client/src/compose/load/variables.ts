@@ -6,23 +6,28 @@ const DEPTH_MAX = 20;
 
 /** Replaces `$NAME` and `${NAME}` with their operators, as Compose does. `$$` is a dollar sign. */
 export class Variables {
-  /** @param unset Collects those that are used without being set, and count as empty. */
+  /**
+   * @param unset Collects those that are used without being set, and count as empty.
+   * @param used Collects all that are used.
+   */
   constructor(
     private readonly values: ReadonlyMap<string, string>,
     readonly unset = new Set<string>(),
+    readonly used = new Set<string>(),
   ) {}
 
   /** With further variables, which do not replace these. */
   with(more: readonly (readonly [string, string | undefined])[]): Variables {
     const set = more.flatMap(([name, value]) => (value === undefined ? [] : [[name, value] as const]));
-    return new Variables(new Map([...set, ...this.values]), this.unset);
+    return new Variables(new Map([...set, ...this.values]), this.unset, this.used);
   }
 
   overriding(name: string, value: string): Variables {
-    return new Variables(new Map([...this.values, [name, value]]), this.unset);
+    return new Variables(new Map([...this.values, [name, value]]), this.unset, this.used);
   }
 
   get(name: string): string | undefined {
+    this.used.add(name);
     return this.values.get(name);
   }
 
@@ -46,7 +51,7 @@ export class Variables {
 
   private plain(name: string): string {
     if (!this.values.has(name)) this.unset.add(name);
-    return this.values.get(name) ?? '';
+    return this.get(name) ?? '';
   }
 
   private braced(inside: string, depth: number): string {
@@ -55,7 +60,7 @@ export class Variables {
     if (name === '' || (operator === '' && name !== inside))
       throw new Error(`invalid variable ${quote(`\${${inside}}`)}. Write $$ for a dollar sign`);
     if (operator === '') return this.plain(name);
-    const value = this.values.get(name);
+    const value = this.get(name);
     const isSet = value !== undefined && (value !== '' || !operator.startsWith(':'));
     const argument = (): string => this.expand(inside.slice(name.length + operator.length), depth + 1);
     if (operator.endsWith('+')) return isSet ? argument() : '';

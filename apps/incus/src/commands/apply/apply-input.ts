@@ -1,0 +1,78 @@
+import { type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
+import { STACK_SET_PREFIX, STACKS_EXTENSION } from '@incus/api/server/stack.js';
+import { planText } from '@incus/client/apply-plan-text.js';
+import { ApplySteps } from '@incus/client/apply-steps.js';
+import { errorsText, type Input } from '@incus/client/compose/described.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
+import { isStorable, STACK_SOURCES_EXTENSION, type StackSource } from '@incus/api/server/stack-source.js';
+import { waitFor } from '../../cli/wait.js';
+import { Progress } from '../../output/progress.js';
+import { print, printErrorLine, printWarning } from '../../output/stdio.js';
+import type { Cli } from '../../cli/cli.js';
+import { confirm, printMade, runOnSet } from './run.js';
+
+/** The exit code of a dry run that found something to change. */
+const DRIFT = 2;
+
+export interface ApplyChoices {
+  readonly 'dry-run': boolean;
+  readonly prune: boolean;
+  readonly yes: boolean;
+  readonly restart?: boolean;
+  /** With neither of these two, the server's `apply.exact` decides. */
+  readonly exact?: boolean;
+  readonly merge?: boolean;
+  readonly 'no-store'?: boolean;
+  /** The newest revision of the stack when its files were read from the server. */
+  readonly baseRevision?: number | undefined;
+}
+
+/** Shows the plan for an input, and carries it out. */
+export async function applyInput(cli: Cli, client: IncusClient, { set, described, source }: Input, flags: ApplyChoices): Promise<void> {
+  const { prune, restart } = flags;
+  const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
+  const isOnServer = await client.hasExtension(STACKS_EXTENSION);
+  const post = { set: set || 'unnamed', prune, objects, ...(isOnServer ? { merge: !flags.exact, merge_is_default: !flags.merge } : {}) };
+  const plan = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { ...post, prepares: true })).envelope.metadata;
+  if (plan.errors.length > 0) throw new Error(errorsText(plan.errors, described));
+  if (!cli.quiet) report(plan, set.startsWith(STACK_SET_PREFIX));
+  if (flags['dry-run'] && plan.changes.length > 0) cli.exitCode = DRIFT;
+  if (flags['dry-run']) return;
+  const discard = confirmedLosses(plan, flags.yes);
+  const files = {
+    source: flags['no-store'] ? undefined : await storable(client, source),
+    delete_sources: flags['no-store'],
+    revision: flags.baseRevision,
+  };
+  // Also without changes: a different run may be under way, and images may be newer.
+  if (isOnServer) return void (await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard } }));
+  const steps = new ApplySteps(client, { wait: (operation) => waitFor(operation, new Progress(true)) });
+  await steps.follow(plan, (change) => printMade(cli, change));
+}
+
+async function storable(client: IncusClient, source: StackSource | undefined): Promise<StackSource | undefined> {
+  if (source === undefined || !(await client.hasExtension(STACK_SOURCES_EXTENSION))) return undefined;
+  if (isStorable(source)) return source;
+  printWarning('The server does not keep the files of this stack, because they take more than 1 MiB');
+  return undefined;
+}
+
+const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object' && Object.keys(value).length === 0);
+
+/** Leaves out what the server assumes anyway, and what an older one does not know. */
+const compact = (object: ApplyObject): Partial<ApplyObject> =>
+  Object.fromEntries(
+    Object.entries(object).filter(([field, value]) => (['description', 'profiles'].includes(field) ? value !== null : !isEmpty(value))),
+  );
+
+function report(plan: ApplyPlan, isStack: boolean): void {
+  for (const note of plan.notes) printErrorLine(`Note: ${applyTitle(note)}: ${note.message}`);
+  print(planText(plan, isStack));
+}
+
+/** @returns The objects whose data the plan deletes. @throws Error unless the user agrees */
+function confirmedLosses(plan: ApplyPlan, isConfirmed: boolean): string[] {
+  const losing = plan.changes.filter((change) => change.deletes_data).map(applyTitle);
+  if (losing.length > 0 && !isConfirmed) confirm('The plan deletes', 'Delete', `the data of ${losing.join(', ')}`);
+  return losing;
+}
