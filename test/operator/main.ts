@@ -20,6 +20,7 @@ const { values } = parseArgs({
     outages: { type: 'string', default: '0.2' },
     outage: { type: 'string', multiple: true, default: [] },
     tenants: { type: 'string', default: '0.1' },
+    stacks: { type: 'string', default: '0.15' },
     round: { type: 'string', default: String(ROUND_STEPS) },
     shrink: { type: 'string', default: '300' },
     without: { type: 'string', multiple: true, default: [] },
@@ -30,7 +31,19 @@ const { values } = parseArgs({
 });
 
 function numberOf(
-  name: 'steps' | 'pairs' | 'kills' | 'silences' | 'clock-jumps' | 'stalls' | 'long-stalls' | 'outages' | 'tenants' | 'round' | 'shrink',
+  name:
+    | 'steps'
+    | 'pairs'
+    | 'kills'
+    | 'silences'
+    | 'clock-jumps'
+    | 'stalls'
+    | 'long-stalls'
+    | 'outages'
+    | 'tenants'
+    | 'stacks'
+    | 'round'
+    | 'shrink',
   max: number,
 ): number {
   const value = Number(values[name]);
@@ -71,6 +84,7 @@ const { steps, succeeded, findings } = await new Operator({
   outages: numberOf('outages', 1),
   outageKinds: outageKinds(),
   tenants: numberOf('tenants', 1),
+  stacks: numberOf('stacks', 1),
   roundSteps: Math.max(1, numberOf('round', 1e9)),
   without: Object.keys(STEP_KINDS).filter((kind) => !isChosen(kind)),
   isReal: values.real,
@@ -80,7 +94,7 @@ const { steps, succeeded, findings } = await new Operator({
   ...(values.verbose ? { onAction: (action) => console.log(linesOf(action).join('\n')) } : {}),
 }).run();
 const untried = Object.keys(STEP_KINDS).filter((kind) => isChosen(kind) && !succeeded.includes(kind));
-if (untried.length > 0 && succeeded.some((kind) => kind !== 'tenant')) console.log(`Never succeeded: ${untried.join(', ')}`);
+if (untried.length > 0 && succeeded.some((kind) => kind in STEP_KINDS)) console.log(`Never succeeded: ${untried.join(', ')}`);
 console.log(
   `Seed ${seed}: ${steps} steps in ${Math.round(process.uptime())} s; ${succeeded.length} commands succeeded; ${succeeded.filter((kind) => kind === 'heal').length} instances and volumes healed; ${findings.length} findings`,
 );

@@ -12,6 +12,8 @@ import { shrink } from './shrink.js';
 import { TenantRound } from './tenants/tenant-round.js';
 import type { State } from './world.js';
 import { isCut } from './cuts.js';
+import { StackRound } from './stacks/stack-round.js';
+import type { Host } from './steps/step.js';
 
 export const ROUND_STEPS = 150;
 
@@ -22,6 +24,8 @@ export interface OperatorOptions extends Mix {
   readonly roundSteps?: number;
   /** The share of rounds that two tenants play instead of the administrator. */
   readonly tenants?: number;
+  /** The share of rounds that work on one stack. */
+  readonly stacks?: number;
   readonly isReal?: boolean;
   /** For how long it may shorten the script of each finding. */
   readonly shrinkMs?: number;
@@ -37,6 +41,9 @@ export interface Summary {
   readonly succeeded: readonly string[];
   readonly findings: readonly string[];
 }
+
+/** These have a model of their own. */
+type SpecialRound = 'tenants' | 'stacks';
 
 interface Round {
   readonly script: readonly Action[];
@@ -67,11 +74,11 @@ export class Operator {
     try {
       for (let seed = this.options.seed; steps < this.options.steps && !this.isInterrupted; seed++) {
         const [random, length] = [new Seeded(seed), Math.min(this.options.steps - steps, this.options.roundSteps ?? ROUND_STEPS)];
-        // Not drawn from `random`, so that a seed gives the same commands with every share.
-        if (host.hasRestic && !host.isReal && new Seeded(~seed).chance(this.options.tenants ?? 0)) {
-          const { report, writes } = await this.playTenants(random, seed, length);
+        const special = this.specialRoundOf(seed, host);
+        if (special !== undefined) {
+          const { report, kinds } = await this.playSpecial(special, random, seed, length);
           steps += length;
-          succeeded.push(...Array.from({ length: writes }, () => 'tenant'));
+          succeeded.push(...kinds);
           if (report !== undefined) note(report);
           continue;
         }
@@ -89,18 +96,29 @@ export class Operator {
     return { steps, succeeded, findings };
   }
 
-  private async playTenants(random: Seeded, seed: number, steps: number): Promise<{ readonly report?: string; readonly writes: number }> {
+  /** Not drawn from the round's own numbers, so that a seed gives the same commands with every share. */
+  private specialRoundOf(seed: number, { hasRestic, isReal }: Host): SpecialRound | undefined {
+    const { tenants = 0, stacks = 0 } = this.options;
+    const random = new Seeded(~seed);
+    if (random.chance(tenants) && hasRestic && !isReal && stacks < 1) return 'tenants';
+    return random.chance(stacks) ? 'stacks' : undefined;
+  }
+
+  private async playSpecial(
+    name: SpecialRound,
+    random: Seeded,
+    seed: number,
+    steps: number,
+  ): Promise<{ report?: string; kinds: string[] }> {
     const cluster = (this.cluster ??= await this.startCluster());
     await cluster.clearArchive();
-    const round = new TenantRound(cluster, random);
+    const round = name === 'tenants' ? new TenantRound(cluster, random) : new StackRound(cluster, random, this.options.kills);
     const finding = await round.run(steps);
-    if (finding === undefined) return { writes: round.succeeded };
+    const kinds = round instanceof StackRound ? round.succeeded : Array.from({ length: round.succeeded }, () => 'tenant');
+    if (finding === undefined) return { kinds };
     await this.discardCluster();
     const lines = [...round.script, ...finding.details].map((line) => `  ${line}`);
-    return {
-      report: [`${finding.title} (again: --tenants 1 --seed ${seed} --steps ${steps})`, ...lines].join('\n'),
-      writes: round.succeeded,
-    };
+    return { report: [`${finding.title} (again: --${name} 1 --seed ${seed} --steps ${steps})`, ...lines].join('\n'), kinds };
   }
 
   /** @param restores Whether to restore every snapshot, export and backup before everything is deleted. */

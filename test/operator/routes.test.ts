@@ -4,12 +4,13 @@ import { expect, test } from '@jest/globals';
 import { ROOT } from '../harness/root.js';
 import { matches, ROUTES_WITHOUT_STEP } from './routes.js';
 import { STEP_KINDS } from './steps/all.js';
+import { STACK_STEPS } from './stacks/stack-steps.js';
 
 const { paths } = JSON.parse(readFileSync(join(ROOT, 'docs/reference/openapi.json'), 'utf8')) as { paths: Record<string, object> };
 const writing = Object.entries(paths).flatMap(([path, methods]) =>
   ['POST', 'PUT', 'PATCH', 'DELETE'].filter((method) => method.toLowerCase() in methods).map((method) => `${method} ${path}`),
 );
-const ofSteps = Object.values(STEP_KINDS).flatMap(({ route }) => route ?? []);
+const ofSteps = Object.values({ ...STEP_KINDS, ...STACK_STEPS }).flatMap(({ route }) => route ?? []);
 const listed = Object.values(ROUTES_WITHOUT_STEP).flat();
 
 test('each route that writes is a step in test/operator/steps, or has a reason in test/operator/routes.ts', () => {

@@ -60,7 +60,6 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
     ...['acls', 'address-sets', 'integrations', 'zones'].map((kind) => `* /1.0/network-${kind}*`),
     ...['forwards', 'load-balancers', 'peers'].map((kind) => `* /1.0/networks/{name}/${kind}*`),
   ],
-  'They need a registry, and send the requests of steps; stacks.test.ts of the daemon fails and kills them': ['* /1.0/x-stacks/{name}'],
   'They change nothing': [
     'POST /1.0/x-verify',
     'POST /1.0/x-plans/*',
