@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { existsSync, readdirSync, readlinkSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
+import { spawnSync } from 'node:child_process';
 import type { TestDaemon } from '../fixtures/daemon.js';
 import { machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
 import { MachineMembers } from '../fixtures/machine-members.js';
@@ -13,8 +14,7 @@ import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(600_000);
 
-/** Whether the daemon has a disk open, as it does while it receives one. */
-function receivesDisk({ pid }: TestDaemon): boolean {
+function openFilesOf(pid: string): string[] {
   const opened = (name: string): string => {
     try {
       return readlinkSync(`/proc/${pid}/fd/${name}`);
@@ -23,7 +23,13 @@ function receivesDisk({ pid }: TestDaemon): boolean {
       return '';
     }
   };
-  return readdirSync(`/proc/${pid}/fd`).some((name) => opened(name).endsWith('/v1/root.img'));
+  return existsSync(`/proc/${pid}`) ? readdirSync(`/proc/${pid}/fd`).map(opened) : [];
+}
+
+/** Whether a lane of the daemon has a disk open, as it does while it receives one. */
+function receivesDisk({ dir }: TestDaemon): boolean {
+  const lanes = spawnSync('pgrep', ['-f', `lane ${dir}/run/`], { encoding: 'utf8' }).stdout.match(/\d+/g) ?? [];
+  return lanes.flatMap(openFilesOf).some((path) => path.endsWith('/v1/root.img'));
 }
 
 /** What can be seen of a move from outside, in its order, at the target's daemon. */
