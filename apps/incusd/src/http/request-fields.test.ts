@@ -59,7 +59,10 @@ function ignored(decoder: Decoder, fields: readonly ContractField[], inside: (va
 
 test.each(REQUESTS)('$title: every field of $type is read or refused', ({ type, isPatch }) => {
   const name = type.toLowerCase();
-  const decoder = (isPatch ? DECODERS.get(`${name}patchschema`) : undefined) ?? DECODERS.get(`${name}schema`);
+  const whole = DECODERS.get(`${name}schema`);
+  const partial = DECODERS.get(`${name}patchschema`);
+  // Some routes have one decoder for both methods.
+  const decoder = isPatch ? (partial ?? whole) : (whole ?? partial);
   expect(decoder).toBeDefined();
   const found = ignored(decoder!, fieldsOf(type)!, (value) => value, '');
   expect(found).toEqual([]);

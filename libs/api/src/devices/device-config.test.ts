@@ -4,7 +4,7 @@ import type { DevicesMap } from '../values/config-map.js';
 import type { DeviceContext } from './device-context.js';
 import type { DeviceKind } from './device-kinds.js';
 import { validateDevices } from './device-config.js';
-import { deviceChanges, expandDevices, inStartOrder, liveDeviceOptions, rootDisk, withoutEmptyOptions } from './devices.js';
+import { inStartOrder, rootDisk, withoutEmptyOptions } from './devices.js';
 
 const NETWORKS = {
   br0: { name: 'br0', type: 'bridge', status: 'Created', config: { 'ipv4.address': '10.0.0.1/24', 'ipv6.address': 'none' } },
@@ -185,11 +185,7 @@ test('a profile may hold devices of every instance type; an instance takes what 
 });
 
 describe('sets of devices', () => {
-  test('the instance replaces whole devices of its profiles', () => {
-    expect(expandDevices([{ root: { ...root, size: '1GB' } }, { eth0: { type: 'none' } }], { root })).toEqual({
-      root,
-      eth0: { type: 'none' },
-    });
+  test('empty options are dropped, and the root disk is found', () => {
     expect(withoutEmptyOptions({ a: { type: 'none', x: '' } })).toEqual({ a: { type: 'none' } });
     expect(rootDisk({ other: { type: 'none' }, root })).toEqual({ name: 'root', config: root });
   });
@@ -206,19 +202,5 @@ describe('sets of devices', () => {
       nic1: { type: 'nic' },
     }).map((device) => device.name);
     expect(names).toEqual(['nic1', 'nic2', 'nested1', 'disk3', 'disk2', 'disk1', 'unix1', 'unix2']);
-  });
-
-  test('a changed device is updated in place if possible, else removed and added', () => {
-    const nic = { type: 'nic', nictype: 'p2p', name: 'eth0' };
-    const changes = deviceChanges(
-      { same: nic, limited: nic, renamed: nic, gone: nic },
-      { same: { ...nic, mtu: '' }, limited: { ...nic, 'limits.max': '1Mbit' }, renamed: { ...nic, name: 'eth1' }, fresh: nic },
-      liveDeviceOptions,
-    );
-    expect(changes).toEqual({
-      removed: { renamed: nic, gone: nic },
-      added: { renamed: { ...nic, name: 'eth1' }, fresh: nic },
-      updated: { limited: { ...nic, 'limits.max': '1Mbit' } },
-    });
   });
 });

@@ -1,4 +1,4 @@
-/** Devices of instances and profiles as sets: merging, ordering, comparing, finding the root disk. */
+/** Devices of instances and profiles as sets: ordering, finding the root disk. */
 
 import { invalid } from '@incus/base/fault.js';
 
@@ -9,10 +9,6 @@ export interface NamedDevice {
   readonly name: string;
   readonly config: Readonly<ConfigMap>;
 }
-
-/** Profiles in order, then the instance's own; the later device replaces the whole earlier one of its name. */
-export const expandDevices = (profiles: readonly Readonly<DevicesMap>[], own: Readonly<DevicesMap>): DevicesMap =>
-  Object.assign({}, ...profiles, own) as DevicesMap;
 
 /** Removes empty options. Incus treats them as unset, and does not store them. */
 export function withoutEmptyOptions(devices: Readonly<DevicesMap>): DevicesMap {
@@ -37,68 +33,6 @@ export const inStartOrder = (devices: Readonly<DevicesMap>): NamedDevice[] =>
   Object.entries(devices)
     .map(([name, config]) => ({ name, config }))
     .sort(byStartOrder);
-
-export interface DeviceChanges {
-  /** To be taken away, with their old configuration. */
-  readonly removed: DevicesMap;
-  /** To be brought in; changed devices that cannot be updated in place are in `removed` too. */
-  readonly added: DevicesMap;
-  /** Changed only in options that can be updated in place; new configuration. */
-  readonly updated: DevicesMap;
-}
-
-/** @param liveOptions Options a device can change without being taken away, given its old and new configuration. */
-export function deviceChanges(
-  before: Readonly<DevicesMap>,
-  after: Readonly<DevicesMap>,
-  liveOptions: (before: Readonly<ConfigMap>, after: Readonly<ConfigMap>) => readonly string[],
-): DeviceChanges {
-  const changes = { removed: {} as DevicesMap, added: {} as DevicesMap, updated: {} as DevicesMap };
-  for (const name of new Set([...Object.keys(before), ...Object.keys(after)])) {
-    const old = before[name];
-    const now = after[name];
-    const changed = changedOptions(old ?? {}, now ?? {});
-    if (old !== undefined && now !== undefined) {
-      if (changed.length === 0) continue;
-      const live = liveOptions(old, now);
-      if (changed.every((option) => live.includes(option))) {
-        changes.updated[name] = now;
-        continue;
-      }
-    }
-    if (old !== undefined) changes.removed[name] = old;
-    if (now !== undefined) changes.added[name] = now;
-  }
-  return changes;
-}
-
-/** Options whose value differs; absent and empty are the same. */
-export const changedOptions = (before: Readonly<ConfigMap>, after: Readonly<ConfigMap>): readonly string[] =>
-  [...new Set([...Object.keys(before), ...Object.keys(after)])].filter((option) => (before[option] ?? '') !== (after[option] ?? ''));
-
-/** Options the kinds we know update in place, by device type. */
-export function liveDeviceOptions(before: Readonly<ConfigMap>, after: Readonly<ConfigMap>): readonly string[] {
-  if (before.type !== after.type || before.nictype !== after.nictype) return [];
-  if (after.type === 'disk') return ['limits.max', 'limits.read', 'limits.write', 'size', 'size.state'];
-  if (after.type !== 'nic') return [];
-  const shared = ['limits.ingress', 'limits.egress', 'limits.max', 'limits.priority', 'ipv4.routes', 'ipv6.routes'];
-  return after.nictype === 'p2p' ? shared : [...shared, ...BRIDGED_LIVE];
-}
-
-const BRIDGED_LIVE = [
-  'ipv4.routes.external',
-  'ipv6.routes.external',
-  'ipv4.address',
-  'ipv6.address',
-  'security.mac_filtering',
-  'security.ipv4_filtering',
-  'security.ipv6_filtering',
-  'security.acls',
-  'security.acls.default.egress.action',
-  'security.acls.default.egress.logged',
-  'security.acls.default.ingress.action',
-  'security.acls.default.ingress.logged',
-];
 
 function byStartOrder(a: NamedDevice, b: NamedDevice): number {
   const [typeA, typeB] = [a.config.type ?? '', b.config.type ?? ''];

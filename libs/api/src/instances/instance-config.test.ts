@@ -1,15 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
+import { diskLimits } from '../devices/disk-limits.js';
 
-import { expandConfig, instanceEnvironment, isCopiedKey, isLiveKey, validateInstanceConfig } from './instance-config.js';
-import {
-  kernelLimits,
-  parseCpuLimit,
-  parseCpuShare,
-  parseDiskLimits,
-  parseMemoryLimit,
-  parseNicLimits,
-  parseSwapLimit,
-} from './instance-limits.js';
+import { instanceEnvironment, isLiveKey, validateInstanceConfig } from './instance-config.js';
+import { kernelLimits, parseCpuLimit, parseCpuShare, parseMemoryLimit, parseSwapLimit } from './instance-limits.js';
 import type { InstanceTypeName } from './instance.js';
 
 const validate = (type: InstanceTypeName, config: Record<string, string>, isExpanded = false): void =>
@@ -119,12 +112,6 @@ describe('instance configuration', () => {
 
   test('keys by what happens to them', () => {
     expect([isLiveKey('limits.memory'), isLiveKey('user.x'), isLiveKey('security.privileged')]).toEqual([true, true, false]);
-    expect([isCopiedKey('volatile.uuid', false), isCopiedKey('volatile.base_image', true), isCopiedKey('limits.cpu', true)]).toEqual([
-      false,
-      true,
-      true,
-    ]);
-    expect(expandConfig([{ a: '1', b: '1' }, { b: '2' }], { c: '3' })).toEqual({ a: '1', b: '2', c: '3' });
     expect(instanceEnvironment({ 'environment.B': '2', 'environment.A': '1', 'environment.': 'x', other: 'y' })).toEqual({
       A: '1',
       B: '2',
@@ -158,14 +145,11 @@ describe('limits', () => {
     expect(parseSwapLimit('1MB')).toEqual({ kind: 'bytes', bytes: 1_000_000 });
   });
 
-  test('processes, disks and network cards', () => {
+  test('processes and disks', () => {
     expect([...kernelLimits({ 'limits.kernel.nofile': '5', 'limits.cpu': '1' })]).toEqual([['nofile', '5']]);
-    expect(parseDiskLimits({ 'limits.read': '10MB', 'limits.write': '100iops' })).toEqual({
-      readBytesPerSecond: 10_000_000,
-      readIops: 0,
-      writeBytesPerSecond: 0,
-      writeIops: 100,
+    expect(diskLimits({ 'limits.read': '10MB', 'limits.write': '100iops' })).toEqual({
+      read: { bytes: 10_000_000 },
+      write: { operations: 100 },
     });
-    expect(parseNicLimits({ 'limits.max': '10Mbit', 'limits.egress': '1Mbit' })).toEqual({ ingress: 10_000_000, egress: 10_000_000 });
   });
 });

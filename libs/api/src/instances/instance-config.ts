@@ -52,24 +52,6 @@ export function instanceEnvironment(config: Readonly<ConfigMap>): Record<string,
   return Object.fromEntries(keys.sort().map((key) => [key.slice(prefix.length), config[key] ?? '']));
 }
 
-/** Kernel settings for the container's namespaces, from `linux.sysctl.*`. */
-export function instanceSysctls(config: Readonly<ConfigMap>): ReadonlyMap<string, string> {
-  const prefix = 'linux.sysctl.';
-  const keys = Object.keys(config).filter((key) => key.startsWith(prefix) && key.length > prefix.length);
-  return new Map(keys.sort().map((key) => [key.slice(prefix.length), config[key] ?? '']));
-}
-
-/**
- * Whether a copy of an instance takes this key along.
- *
- * @param isRemote The copy goes to another server, where id maps differ.
- */
-export function isCopiedKey(key: string, isRemote: boolean): boolean {
-  if (key === 'volatile.base_image') return true;
-  if (key === 'volatile.last_state.idmap') return !isRemote;
-  return !isVolatile(key);
-}
-
 /** The keys that instances of a type have. */
 export const keysOfType = (type: InstanceTypeName, config: Readonly<ConfigMap>): ConfigMap =>
   Object.fromEntries(
@@ -78,11 +60,6 @@ export const keysOfType = (type: InstanceTypeName, config: Readonly<ConfigMap>):
       return definition !== undefined && isFor(type, definition);
     }),
   );
-
-/** Profiles in order, then the instance's own configuration; the later value wins. `volatile.*` and `image.*` come only from the instance. */
-export function expandConfig(profiles: readonly Readonly<ConfigMap>[], own: Readonly<ConfigMap>): ConfigMap {
-  return Object.assign({}, ...profiles, own) as ConfigMap;
-}
 
 function keyError(type: InstanceTypeName, key: string, value: string, options: InstanceConfigOptions): string | undefined {
   if (type === '' && !options.isExpanded) {

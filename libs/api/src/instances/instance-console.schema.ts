@@ -1,5 +1,5 @@
-import { type Shape, flag, integer, struct, text, textMap } from '../values/go-json.schema.js';
-import type { InstanceConsoleControl, InstanceConsolePost } from './instance-console.js';
+import { type Shape, flag, integer, struct, text } from '../values/go-json.schema.js';
+import type { InstanceConsolePost } from './instance-console.js';
 
 const instanceConsolePostFields = {
   width: integer,
@@ -8,10 +8,4 @@ const instanceConsolePostFields = {
   force: flag,
 } satisfies Shape<InstanceConsolePost>;
 
-const instanceConsoleControlFields = {
-  command: text,
-  args: textMap,
-} satisfies Shape<InstanceConsoleControl>;
-
 export const InstanceConsolePostSchema = struct<InstanceConsolePost>(instanceConsolePostFields);
-export const InstanceConsoleControlSchema = struct<InstanceConsoleControl>(instanceConsoleControlFields);

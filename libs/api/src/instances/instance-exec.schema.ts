@@ -1,5 +1,5 @@
-import { type Shape, flag, integer, nullableConfigMap, struct, text, textMap, texts, uint32 } from '../values/go-json.schema.js';
-import type { InstanceExecControl, InstanceExecPost } from './instance-exec.js';
+import { type Shape, flag, integer, nullableConfigMap, struct, text, texts, uint32 } from '../values/go-json.schema.js';
+import type { InstanceExecPost } from './instance-exec.js';
 
 const instanceExecPostFields = {
   command: texts,
@@ -14,11 +14,4 @@ const instanceExecPostFields = {
   cwd: text,
 } satisfies Shape<InstanceExecPost>;
 
-const instanceExecControlFields = {
-  command: text,
-  args: textMap,
-  signal: integer,
-} satisfies Shape<InstanceExecControl>;
-
 export const InstanceExecPostSchema = struct<InstanceExecPost>(instanceExecPostFields);
-export const InstanceExecControlSchema = struct<InstanceExecControl>(instanceExecControlFields);

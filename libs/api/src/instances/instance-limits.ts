@@ -5,7 +5,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { CPUS_MAX, type CpuTopology, isCpuTopology, readCpuTopology } from '../values/cpu-topology.js';
 import { isFalse, isTrueOrEmpty, parseInteger } from '../values/go-text.js';
-import { parseBitSize, parseByteSize } from '../values/units.js';
+import { parseByteSize } from '../values/units.js';
 import { isCpuSet } from '../values/value-checks.js';
 
 export type CpuLimit =
@@ -122,33 +122,6 @@ export function kernelLimits(config: Readonly<ConfigMap>): ReadonlyMap<string, s
   const prefix = 'limits.kernel.';
   const keys = Object.keys(config).filter((key) => key.startsWith(prefix) && key.length > prefix.length);
   return new Map(keys.sort().map((key) => [key.slice(prefix.length), config[key] ?? '']));
-}
-
-/** Host-facing limits of a disk; 0 is no limit. */
-export interface DiskLimits {
-  readonly readBytesPerSecond: number;
-  readonly readIops: number;
-  readonly writeBytesPerSecond: number;
-  readonly writeIops: number;
-}
-
-/** Reads `limits.read`, `limits.write` and `limits.max` of a disk: bytes per second such as `10MB`, or `100iops`. */
-export function parseDiskLimits(device: Readonly<ConfigMap>): DiskLimits {
-  const read = rate(device['limits.max'] || device['limits.read']);
-  const write = rate(device['limits.max'] || device['limits.write']);
-  return { readBytesPerSecond: read.bytes, readIops: read.iops, writeBytesPerSecond: write.bytes, writeIops: write.iops };
-}
-
-/** Limits of a network card in bits per second; undefined is no limit. Seen from the instance: ingress is what it receives. */
-export function parseNicLimits(device: Readonly<ConfigMap>): { readonly ingress: number | undefined; readonly egress: number | undefined } {
-  const read = (value: string | undefined): number | undefined => (value ? parseBitSize(value) : undefined);
-  return { ingress: read(device['limits.max'] || device['limits.ingress']), egress: read(device['limits.max'] || device['limits.egress']) };
-}
-
-function rate(value: string | undefined): { readonly bytes: number; readonly iops: number } {
-  if (!value) return { bytes: 0, iops: 0 };
-  if (value.endsWith('iops')) return { bytes: 0, iops: intOrThrow(value.slice(0, -'iops'.length)) };
-  return { bytes: parseByteSize(value), iops: 0 };
 }
 
 function intOrThrow(text: string): number {

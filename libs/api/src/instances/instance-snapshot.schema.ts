@@ -21,5 +21,4 @@ const instanceSnapshotPutFields = {
 
 export const InstanceSnapshotsPostSchema = struct<InstanceSnapshotsPost>(instanceSnapshotsPostFields);
 export const InstanceSnapshotPostSchema = struct<InstanceSnapshotPost>(instanceSnapshotPostFields);
-export const InstanceSnapshotPutSchema = struct<InstanceSnapshotPut>(instanceSnapshotPutFields);
 export const InstanceSnapshotPutPatchSchema = patch<InstanceSnapshotPut>(instanceSnapshotPutFields);

@@ -6,7 +6,6 @@
  */
 
 import { architectureId } from '../values/architecture.js';
-import type { ConfigMap } from '../values/config-map.js';
 import { inStartOrder } from '../devices/devices.js';
 import { sorted } from '../values/etag.js';
 import type { Image } from '../images/image.js';
@@ -16,8 +15,6 @@ import type { Profile } from '../projects/profile.js';
 import type { Project } from '../projects/project.js';
 import type { StoragePool } from '../storage/storage-pool.js';
 import type { StorageVolume } from '../storage/storage-volume.js';
-
-export const serverEtag = (config: Readonly<ConfigMap>): unknown => sorted(config);
 
 export const profileEtag = (profile: Pick<Profile, 'config' | 'description' | 'devices'>): unknown => [
   sorted(profile.config),

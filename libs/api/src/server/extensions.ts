@@ -457,12 +457,3 @@ export const API_EXTENSIONS = [
 ] as const;
 
 export type ApiExtension = (typeof API_EXTENSIONS)[number];
-
-/** What a daemon announces, in the contract's order whatever the order given. A name of no release is a mistake of ours. */
-export function extensionsInOrder(supported: ReadonlySet<ApiExtension>): readonly ApiExtension[] {
-  return API_EXTENSIONS.filter((name) => supported.has(name));
-}
-
-export const isApiExtension = (name: string): name is ApiExtension => KNOWN.has(name);
-
-const KNOWN: ReadonlySet<string> = new Set(API_EXTENSIONS);

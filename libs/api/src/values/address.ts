@@ -1,5 +1,3 @@
-import { quote } from './go-text.js';
-
 /** An IP address. An IPv4 address written as IPv6 (`::ffff:1.2.3.4`) counts as IPv4. */
 export interface IpAddress {
   readonly family: 4 | 6;
@@ -61,9 +59,6 @@ export const cidrError = (text: string): string => `invalid CIDR address: ${text
 /** @returns An error message unless the value is a MAC address such as `00:16:3e:01:02:03`. */
 export const macError = (value: string): string | undefined =>
   /^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$/.test(value) ? undefined : 'Invalid MAC address, must be 6 bytes of hex separated by colons';
-
-/** @returns An error message unless the value is an IP address. */
-export const ipError = (value: string): string | undefined => (parseIp(value) ? undefined : `Not an IP address ${quote(value)}`);
 
 const [DOT, COLON] = [0x2e, 0x3a];
 

@@ -90,11 +90,5 @@ export const STATUS_NAMES: Readonly<Record<StatusCode, string>> = {
 /** The work is over, well or badly. */
 export const isFinalStatus = (code: number): boolean => code >= 200;
 
-/** @returns -1 for a name the contract does not know. */
-export function statusCodeOf(name: string): number {
-  for (const [code, known] of Object.entries(STATUS_NAMES)) if (known === name) return Number(code);
-  return -1;
-}
-
 /** How the contract writes "never" and "not yet": Go's zero time. */
 export const ZERO_TIME = '0001-01-01T00:00:00Z';

@@ -19,13 +19,7 @@ export function requireName(check: Check, name: string, prefix?: string): void {
 
 export const checkInstanceName = (name: string): void => requireName(instanceNameError, name);
 export const checkSnapshotName = (name: string): void => requireName(snapshotNameError, name);
-export const checkBackupName = (name: string): void => requireName(backupNameError, name);
 export const checkProfileName = (name: string): void => requireName(profileNameError, name);
-export const checkProjectName = (name: string): void => requireName(projectNameError, name);
-export const checkStoragePoolName = (name: string): void => requireName(storagePoolNameError, name);
-export const checkStorageVolumeName = (name: string): void => requireName(storageVolumeNameError, name);
-export const checkBridgeNetworkName = (name: string): void => requireName(bridgeNetworkNameError, name);
-export const checkImageAliasName = (name: string): void => requireName(imageAliasNameError, name);
 
 /** A DNS label: 1 to 63 letters, digits and hyphens, no hyphen at either end, not a number. */
 export const hostnameError: Check = (name) => {
@@ -61,8 +55,6 @@ export const profileNameError: Check = (name) => {
 };
 
 export const projectNameError: Check = (name) => wordedError(name, 'Project');
-
-export const clusterGroupNameError: Check = (name) => wordedError(name, 'Cluster group');
 
 export const storagePoolNameError: Check = (name) => {
   if (name === '') return 'No name provided';

@@ -19,7 +19,6 @@ export const nodes = table('nodes', {
   failure_domain_id: 'int?',
 });
 export const clusterGroups = table('cluster_groups', { id: 'id', name: 'text', description: 'text' });
-export const clusterGroupsConfig = keyValue('cluster_groups_config', 'cluster_group_id');
 export const projects = table('projects', { id: 'id', name: 'text', description: 'text' });
 export const projectsConfig = keyValue('projects_config', 'project_id');
 export const certificates = table('certificates', {

@@ -230,12 +230,6 @@ export function moveNode(tx: Tx, id: number, { address, raftAddress }: { readonl
   tx.run('UPDATE nodes_identities SET raft_address = ? WHERE node_id = ?', raftAddress, id);
 }
 
-/** It shows another certificate from now on: the log and the other members know it by this one. */
-export function renewIdentity(tx: Tx, id: number, { fingerprint, certificate }: Pick<NodeIdentity, 'fingerprint' | 'certificate'>): void {
-  const node = findNodeById(tx, id);
-  if (node?.identity !== undefined) writeIdentity(tx, id, { ...node.identity, fingerprint, certificate });
-}
-
 /** It has another place in the log, and everything else that it had. */
 export const renewLogMember = (tx: Tx, id: number, member: string): void =>
   void tx.run('UPDATE nodes_identities SET member = ? WHERE node_id = ?', member, id);

@@ -7,17 +7,9 @@ import { chmod, chown, lstat, readFile, rm, writeFile } from '../../host/lanes/f
 import { type CheckedDisk, checkDisk } from './disk-check.js';
 import { unreadable } from './disk-faults.js';
 import { HEAD_BYTES, SECTOR_BYTES } from './disk-format.js';
-import { inspectQcow2 } from './qcow2-check.js';
 import { type ConversionOptions, inputOf, qemuImg, type QemuImgOptions } from './qemu-img.js';
 
 export type { ConversionOptions };
-
-/**
- * What a qcow2 file says about itself. One that refers to other files is refused: they would be read from this host.
- * @returns The size of the disk in it, in bytes
- * @throws Fault `invalid`
- */
-export const inspectDiskImage = (file: string): Promise<number> => inspectQcow2({ file });
 
 /**
  * Writes the disk of an image as a raw one that takes no space for what is empty.

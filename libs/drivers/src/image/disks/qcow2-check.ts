@@ -21,10 +21,7 @@ const SUBCLUSTERS = 32;
 
 type Source = Pick<DiskSource, 'file' | 'range'>;
 
-/** What a qcow2 file says about itself. @returns The size of the disk in it, in bytes @throws Fault `invalid` */
-export const inspectQcow2 = (source: Source): Promise<number> => withFile(source, async (file) => (await file.header()).diskBytes);
-
-/** As {@link inspectQcow2}, and every table and cluster that the disk needs is inside the file. */
+/** The file must name no other, and hold every table and cluster of the disk. @returns The disk's size in bytes @throws Fault `invalid` */
 export const checkQcow2 = (source: Source, signal?: AbortSignal): Promise<number> => withFile(source, (file) => file.check(signal));
 
 async function withFile(source: Source, work: (file: Qcow2File) => Promise<number>): Promise<number> {
