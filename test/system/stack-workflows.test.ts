@@ -48,7 +48,11 @@ beforeAll(async () => {
   ok('apply -f - --set compose.shop', shop('100'));
 });
 
-afterAll(() => cluster.dispose());
+afterAll(async () => {
+  // The processes of fake instances outlive their daemon.
+  run('stop --all --force');
+  await cluster.dispose();
+});
 
 test('a different member rolls back the update of a member that stays down', async () => {
   const file = join(cluster.member(3).dir, 'shop.yaml');
