@@ -39,10 +39,12 @@ export class RunPlanner {
   /** @returns By the link of the instance; without the cached images of new instances, which the plan knows. */
   private async pull({ caller, operation }: Run, { plan, objects }: Planned): Promise<Map<string, SourceImage>> {
     const changes = new Map(plan.changes.map((change) => [objectUrl(change), change]));
-    const [pulled, bySource] = [new Map<string, SourceImage>(), new Map<string, SourceImage>()];
+    const pulled = new Map<string, SourceImage>();
+    const bySource = new Map<string, SourceImage>();
     for (const object of objects) {
       const { source, project, pull, image } = object;
-      const [change, type] = [changes.get(objectUrl(object)), object.type || 'container'];
+      const change = changes.get(objectUrl(object));
+      const type = object.type || 'container';
       const mayRenew = (): boolean => this.store.readNow((view) => mayRequest(view, caller, 'POST', object, objectUrl(object, 'rebuild')));
       const isNeeded = change?.differences.some(({ field }) => field === 'image') === true || (pull === 'always' && mayRenew());
       // An image that needs a secret can be downloaded only once.

@@ -16,7 +16,7 @@ import { markPrefix } from '../apply/core/object-names.js';
 import { mayRequest } from '../apply/core/request-rights.js';
 import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
 
-/** The stack that a user has looked at. Its name may be that of a different one by the time the action has its turn. */
+/** Identifies a stack by ID, because its name can be reused while an action waits. */
 export interface StackRef {
   readonly set: string;
   /** 0 for a stack of release 0.2.0, which has no row. */

@@ -4,7 +4,7 @@ import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { isRestrictedProject, listed } from '@incus/api/projects/project-restrictions.js';
 import { APPLY_KEYS, bareObject } from '@incus/api/server/apply.js';
-import { SERVICE_KEY, STACK_SET_PREFIX, type Stack, type StackLayout, type StackService } from '@incus/api/server/stack.js';
+import { STACK_SET_PREFIX, type Stack, type StackLayout, type StackService } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { type AppliedSetRecord, findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
@@ -23,7 +23,7 @@ import { collectionUrl, markPrefix, objectUrl } from '../apply/core/object-names
 import { mayRequest } from '../apply/core/request-rights.js';
 import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
 import { type Service, servicesOf } from '../apply/updates/stack-services.js';
-import { isPlainService } from '../apply/core/stack-layout.js';
+import { isPlainService, serviceNameOf } from '../apply/core/stack-layout.js';
 import { ObjectHolds } from '../workflows/object-holds.js';
 import { mayHandleFiles } from '../apply/core/file-rights.js';
 import { rollbackPointOf, stackIdOf } from './stack-ref.js';
@@ -131,7 +131,10 @@ function serviceOf({ instance }: Service, state: InstanceState | undefined): Sta
   const { name, config, location, expandedDevices } = instance;
   const exit = state?.status === 'Stopped' ? config[EXIT_STATUS_KEY] : undefined;
   return {
-    ...{ name: config[SERVICE_KEY] ?? name, instance: name, image: config[APPLY_KEYS.image] ?? '', location },
+    name: serviceNameOf(instance),
+    instance: name,
+    image: config[APPLY_KEYS.image] ?? '',
+    location,
     status: exit ? endOf(config, exit) : (state?.status ?? 'Unknown'),
     health: state?.x_health?.status ?? '',
     ports: devicesOfType(expandedDevices, 'proxy').map(([, { listen, connect = '' }]) => `${listen} -> ${connect.split(':').at(-1)}`),

@@ -3,7 +3,7 @@ import { conflict, Fault } from '@incus/base/fault.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { isFinalStatus } from '@incus/api/values/envelope.js';
 import { isLegacyLock } from '@incus/db/repositories/workflows/legacy-locks.js';
-import type { HeldObject, WorkflowRecord } from '@incus/db/repositories/workflows/workflow-record.js';
+import { type HeldObject, isSet, type WorkflowRecord } from '@incus/db/repositories/workflows/workflow-record.js';
 import { deleteWorkflow, findWorkflowOf, hasSameHolder } from '@incus/db/repositories/workflows/workflows.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { within } from '../deadline.js';
@@ -20,8 +20,6 @@ export interface Claim {
   readonly signal?: AbortSignal;
   readonly onWait?: () => void;
 }
-
-const isSet = ({ type }: HeldObject): boolean => type === 'set';
 
 /** One workflow at a time for each object, in the whole cluster. */
 @Injectable()

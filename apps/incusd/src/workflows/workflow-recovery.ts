@@ -15,7 +15,7 @@ import { LIVENESS_MS, ObjectHolds } from './object-holds.js';
 import type { WorkflowKind } from './workflow-kind.js';
 import { Workflows } from './workflows.js';
 
-/** A member that is silent for less goes on with its workflows. */
+/** The leader reassigns the workflows of a member after it has been unreachable for this long. */
 const ORPHAN_MS = 20_000;
 /** The pauses between the attempts of one daemon. */
 const RETRY_MS = [2_000, 10_000, 30_000];

@@ -27,7 +27,7 @@ export function withFile(source: StackSource, path: string, bytes: Uint8Array): 
 export const relativePath = ({ directory }: StackSource, path: string): string =>
   path.startsWith(`${directory}/`) ? `.${path.slice(directory.length)}` : path;
 
-/** The files and variables of a source, and no others: its author must not get at those of whoever applies it. */
+/** Reads only stored files and variables, so that a tenant's Compose file cannot read an administrator's local files. */
 export class StoredFiles implements ComposeFiles {
   readonly environment: StackSource['variables'];
   readonly warnings = new Set<string>();

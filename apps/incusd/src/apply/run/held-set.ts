@@ -1,11 +1,9 @@
 import { type AppliedSetRecord, findAppliedSetById, updateAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
-import type { HeldObject } from '@incus/db/repositories/workflows/workflow-record.js';
+import { setIdOf } from '@incus/db/repositories/workflows/workflow-record.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Workflow } from '../../workflows/workflow-kind.js';
 import { markPrefix } from '../core/object-names.js';
 import { objectsOfSets } from '../core/set-objects.js';
-
-export const setIdOf = (objects: readonly HeldObject[]): number => objects.find(({ type }) => type === 'set')?.id ?? 0;
 
 /** The set of a workflow. */
 export class HeldSet<State = unknown> {

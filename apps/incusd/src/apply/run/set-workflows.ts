@@ -2,10 +2,11 @@ import { Inject, Injectable } from '@nestjs/common';
 import { deleteSetIfEmpty, findAppliedSet, insertAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { hasStackFiles } from '@incus/db/repositories/projects/stack-revisions.repository.js';
+import { setIdOf } from '@incus/db/repositories/workflows/workflow-record.js';
 import { StoreOf } from '../../store.port.js';
 import type { Workflow, WorkflowKind } from '../../workflows/workflow-kind.js';
 import { Workflows } from '../../workflows/workflows.js';
-import { HeldSet, setIdOf } from './held-set.js';
+import { HeldSet } from './held-set.js';
 import { type Run, StackOperations } from './stack-operations.js';
 
 export type SetTask = (run: Run, held: HeldSet) => Promise<void>;

@@ -20,4 +20,9 @@ export interface WorkflowRecord {
   readonly pausesRestarts: boolean;
 }
 
+export const isSet = ({ type }: HeldObject): boolean => type === 'set';
+
+/** 0 if none of the objects is a set. */
+export const setIdOf = (objects: readonly HeldObject[]): number => objects.find(isSet)?.id ?? 0;
+
 export const isSameObject = (a: HeldObject, b: HeldObject): boolean => a.type === b.type && a.id === b.id;
